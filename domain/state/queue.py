@@ -91,7 +91,7 @@ class Asks(NamedTuple):
 
     `keys` are the labels of the topology constraints below its root. Groups there choose a domain one after
     the other, by all that is in use in it, so that any Pod in a domain can make a difference. Only the
-    policy `gpu` has the `demand`.
+    policy `gpu` and `repeat_refusal` keep the `demand`.
     """
 
     shapes: tuple[PodShape, ...]
@@ -285,6 +285,10 @@ class Queue:
     def woken_at(self, entity: Entity) -> int:
         """The position of the last change that could help `entity`."""
         return max(entity.changed, entity.woken)
+
+    def last_asks(self, entity: Entity) -> Asks:
+        """What `entity` asked for in its last attempt."""
+        return self._asks[entity.name]
 
     def put(self, entity: Entity, asks: Asks | None = None) -> None:
         """File `entity` in the index that fits its fields: to be called whenever they have changed.

@@ -198,16 +198,32 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
         entity.due_us, entity.woken = attempt.at, 0  # it keeps its place, and the cycle looks for its room
         state.queue.put(entity, asks)
         return
+    # A cycle drops members that are being deleted, so that they do not come back to the queue. An error is
+    # found before it drops them.
+    queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
+    _requeue(state, entity, attempt.at, asks, queued)
+
+
+def repeat_refusal(state: State, entity: Entity, pending: Sequence[Pod], asks: Asks, at: int) -> None:
+    """Move `entity` in the queue as a refused attempt on this State would, but without event and conditions.
+
+    Only for a State that has no log. None of the `pending` Pods is being deleted.
+    """
+    entity.attempts += 1
+    entity.snapshot = state.position
+    for pod in pending:
+        pod.attempts += 1
+    _record_outcome(state, entity, "unschedulable", pending, asks)
+    _requeue(state, entity, at, asks, asks.pods)
+
+
+def _requeue(state: State, entity: Entity, at: int, asks: Asks, queued: int) -> None:
+    """File `entity` after its attempt. If that has failed, it backs off with so many `queued` Pods."""
     if entity.verdict is not LastOutcome.UNTRIED:
-        entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else attempt.at
-        # A cycle drops members that are being deleted, so that they do not come back to the queue. An error
-        # is found before it drops them.
-        queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
-        entity.due_us = end_of_backoff(state, attempt.at, entity.errors or entity.unschedulable, queued)
+        entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else at
+        entity.due_us = end_of_backoff(state, at, entity.errors or entity.unschedulable, queued)
         if entity.is_short and entity.rejected and not state.queue.by_clock:
-            entity.due_us = (
-                attempt.at
-            )  # it waits for a change alone, so that it gets the room that comes free
+            entity.due_us = at  # it waits for a change alone, so that it gets the room that comes free
     # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
     entity.woken = state.queue.last_change_of(entity.wakes_on)
     state.queue.put(entity, asks)

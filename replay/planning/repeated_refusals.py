@@ -1,0 +1,87 @@
+"""A worker for runs without a log, which does not repeat an attempt that is certain to be refused again.
+
+Under the policy `kube-scheduler`, each Pod that ends wakes most of the queue, and nearly all of those
+attempts are refused. They cannot simply be left out: a refusal sends its entity to the end of the queue and
+doubles its backoff, which decides who gets the next free node. But a run reads none of their reasons.
+
+So an entity is only moved in the queue (`repeat_refusal`) if both of these hold:
+
+- It lacks room even if it preempts all that it may (`Places`). Other filters can only take room away.
+- A refusal would be the only effect of the attempt (`_can_only_be_refused`).
+
+Every other attempt is made. A test compares the bindings with those of the plain Worker.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import cache
+
+from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.scheduling.places import Places
+from ganger.domain.state.asks import demand_of
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.domain.state.queueing_hints import is_constrained
+from ganger.domain.state.refused import Demand
+from ganger.domain.state.requeueing import repeat_refusal
+from ganger.domain.state.state import State
+from ganger.worker.loop import Worker
+
+
+class SkippingWorker(Worker):
+    """For virtual time: `Limits.seconds` does not end a run of decisions."""
+
+    skipped = 0
+    """How many attempts were not made, and so have no GroupAttempted."""
+
+    def decide_due(self) -> bool:
+        """Nodes act between two runs of decisions, so a run must end exactly where that of Worker does."""
+        state, now = self.cluster.state, self.cluster.clock.now()
+        if state.policy is not None:
+            return super().decide_due()
+        entity = state.queue.first_due(now)
+        if entity is None:
+            return False
+        decisions, events = self.limits.decisions if state.queue.several_due else 1, self.limits.events
+        may_fit = _bound(state)
+        while entity is not None:
+            if _skip(state, entity, may_fit, now):
+                self.skipped += 1
+                events -= 1
+            else:
+                decision = decide_for(state, entity, now)
+                events -= len(self.cluster.commit(decision))
+                if decision.victims:
+                    break
+                may_fit = _bound(state)
+            decisions -= 1
+            entity = state.queue.first_due(now) if decisions > 0 and events > 0 else None
+        return True
+
+
+def _bound(state: State) -> Callable[[Demand], bool]:
+    """`Places.may_fit`, which keeps its answers until a node or a Pod on a node changes."""
+    return state.remembered(_bound, tuple(state.queue.last_changes), lambda: cache(Places(state).may_fit))
+
+
+def _skip(state: State, entity: Entity, may_fit: Callable[[Demand], bool], now: int) -> bool:
+    """Repeat the refusal of `entity` without an attempt; False if only an attempt can tell."""
+    if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:
+        return False
+    pods, asks = list(state.pending_of(entity)), state.queue.last_asks(entity)
+    if asks.demand is None and _can_only_be_refused(state, entity, pods):
+        asks = asks._replace(demand=demand_of(state, entity))
+    if asks.demand is None or state.has_claims(pods) or may_fit(asks.demand):
+        return False
+    repeat_refusal(state, entity, pods, asks, now)
+    return True
+
+
+def _can_only_be_refused(state: State, entity: Entity, pods: Sequence[Pod]) -> bool:
+    """Whether an attempt of the refused and unchanged `entity` does nothing else if it finds no room."""
+    if any(pod.nominated is not None or pod.deletion is not None for pod in pods):
+        return False  # it could lose a nominated node, or wait for victims there
+    if entity.is_pod:
+        return True
+    root = state.tree_of(entity).group
+    # A group can free its own claims. Running members in no domain, or in several, are an error.
+    return not root.entries and not (state.has_bound(root) and is_constrained(state, entity))
