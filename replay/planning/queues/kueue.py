@@ -70,7 +70,7 @@ class SimulatedKueue:
             amounts, has = {**pods.requests, "pods": 1}, labels.get(pods.name, {}).items()
             for group in queue.groups:
                 # Of the flavors that its nodes are of, the first that has room.
-                ranked = []
+                ranked: list[tuple[bool, bool, int, dict[Pair, int]]] = []
                 for flavor in filter(None, map(tree.objects.flavors.get, group.flavors)):
                     more = {
                         Pair(flavor.name, n): amounts[n] * pods.count for n in group.resources if n in amounts
@@ -97,7 +97,8 @@ class SimulatedKueue:
         return orders
 
     def _at(self, due: int, action: Callable[..., None], *arguments: object) -> None:
-        heappush(self._timers, (due, next(self._turn), partial(action, *arguments)))
+        timer: Callable[[], None] = partial(action, *arguments)
+        heappush(self._timers, (due, next(self._turn), timer))
 
     def _change(self, objects: QuotaObjects) -> None:
         """Build all anew for other objects. Holders keep their quota, unless their queue is drained."""
