@@ -36,6 +36,7 @@ MODULES = {
     "report": ("P90", "P91"),
     "policies": ("P84",),
     "plan_error": ("P85",),
+    "plan_queues": ("P92",),
     "metrics": ("P71", "P72", "P73"),
 }
 """The modules, with the rows that each measures."""

@@ -75,6 +75,10 @@ class Workload(msgspec.Struct, frozen=True, array_like=True, gc=False):
     local_queue: str = ""
     priority: int = 0
     pod_sets: tuple[KueuePodSet, ...] = ()
+    starts_together: bool = False
+    """Whether the run time of its Pods counts only from when all that it needs have nodes."""
+    is_loose: bool = False
+    """Whether it is no gang under `kube-scheduler`, which knows no Workload and binds each Pod that fits."""
 
 
 class QueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -59,7 +59,7 @@ class Queued:
         """Raises ValueError as a Section does."""
         names = ("QuotaReserved", "Evicted", "Finished")
         said = (whole.at("status").condition("", name) for name in names)
-        reserved, evicted, finished = (each and seen.when(each.since or None) for each in said)
+        reserved, evicted, finished = (seen.when(each.since or None) if each else None for each in said)
         if self.is_running and (evicted or not reserved) and not finished:
             self.evictions.append([evicted or seen.at, LATEST])
         self.is_running = bool(reserved and not evicted)
@@ -177,6 +177,11 @@ class RecordedWorkloads:
             assert life.template is not None
             life.template = self._templates.without_selected(life.template, added)
         bound = _bound(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
+        # A Pod that got its node early has waited for the others, unless one ended before all had nodes.
+        together = all((life.ended_us or LATEST) > (bound or 0) for life in lives)
+        for life in lives:
+            if together and bound and life.bound_us and not life.was_found:
+                life.bound_us = max(life.bound_us, bound)
         job = recorded.job(replace(row, admitted=queued.admitted, bound=bound), lives)
         if job is not None and row.created > begin:
             self._measure(queued, row, job, lives)
@@ -199,7 +204,7 @@ class RecordedWorkloads:
             submitted_us=comes,
             delay_us=paused,
             waited_us=None if row.bound is None or job.is_in_place else max(row.bound - since, 0),
-            workload=Workload(workload.queue, workload.priority, sets),
+            workload=Workload(workload.queue, workload.priority, sets, together, self._state.others_decide),
         )
 
     def _unmade_pods(self, queued: Queued, workload: KueueWorkload) -> Iterator[Life]:

@@ -77,19 +77,21 @@ class _History:
             if each.seen.kind != "Pod":
                 yield each
         pods = [(each, Section(whole(each.seen.object))) for each in found["", "Pod"]]
-        each = None
+        place = ""
         try:
             owners = {x.text("uid") for _, pod in pods for x in pod.at("metadata").each("ownerReferences")}
             for each in found["batch", "Job"]:
+                place = each.place
                 pods += ((each, pod) for pod in self._pods_of(Section(whole(each.seen.object)), each, owners))
             for each, pod in pods:
+                place = each.place
                 key = f"{pod.at('metadata').text('namespace')}/{pod.at('metadata').text('name')}"
                 if (running := self._running(key, pod)) is not None:
                     yield Moment(
                         each.at, Observation("ADDED", "", "Pod", running), each.place, key, each.version
                     )
         except ValueError as error:
-            raise CannotPlan(f"{each and each.place}: {error}") from error
+            raise CannotPlan(f"{place}: {error}") from error
 
     def _pods_of(self, job: Section, moment: Moment, owners: set[str]) -> Iterator[Section]:
         """Notes the end of a Job. Its Pods, if it has started and has none."""

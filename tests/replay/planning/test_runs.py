@@ -84,7 +84,7 @@ def assert_has_the_jobs_of_the_report(load, cluster):
             row.namespace,
             row.queue,
             row.created,
-            row.bound - row.admitted,
+            row.bound - (row.created if load.queues else row.admitted),
         )
         for row in projection_of(cluster).jobs
     )

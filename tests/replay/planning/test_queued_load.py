@@ -1,0 +1,96 @@
+"""The loads of a piece of a real Kueue's record, and of a saved cluster."""
+
+import csv
+import json
+from itertools import takewhile
+
+import pytest
+from msgspec import Raw
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
+from ganger.domain.state.state import State
+from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
+from ganger.replay.planning.load import CannotPlan
+from ganger.replay.planning.recorded_load import LoadReading, load_of_store
+from ganger.replay.planning.run import run_load
+from ganger.replay.planning.saved_load import load_of_saved
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.listed_cluster import ListedCluster
+from support.running.observed import FOREIGN, observed, read_changes
+from tests.queries.report.test_job_tracker import DAY, day
+
+
+def run(load, nodes=None):
+    return run_load(load, nodes or load.nodes, SchedulerConfigured(), policy="kube-scheduler", count=0)
+
+
+@pytest.fixture(scope="module")
+def load():
+    clock = VirtualClock(0)
+    cluster = ListedCluster(None, "day", clock=clock)
+    reading = LoadReading(cluster, State(), None)
+    # The piece lacks these objects. They are older than the record, and are seen last.
+    late = []
+    for kind, name, spec in (
+        (CLUSTER_QUEUE, "vision", {}),
+        (RESOURCE_FLAVOR, "h100", {"nodeLabels": {"pool": "h100"}}),
+    ):
+        body = json.dumps(
+            {"metadata": {"name": name, "creationTimestamp": "2026-12-26T16:43:10Z"}, "spec": spec}
+        )
+        late.append((day()[-1].at, ObjectObserved(kind=kind.name, key=name, uid=name, object=Raw(body))))
+    for at, payload in [*((each.at, each.payload) for each in day()), *late]:
+        clock.advance_to(at)
+        reading.see(*cluster.append_observed([payload]))
+    return reading.load(day()[0].at)
+
+
+def test_jobs_wait_from_their_creation_and_run_once_as_long_as_the_kubelets_noted(load):
+    noted = csv.DictReader((DAY / "reclaim.csv").read_text().splitlines())
+    for job, real in zip(load.jobs, noted, strict=True):
+        assert job.waited_us / SECOND == pytest.approx(
+            float(real["started"]) - float(real["submitted"]), abs=0.3
+        )
+        times = [each.run_us / SECOND for each in (*job.pods, *job.later) for _ in range(each.count)]
+        assert times == pytest.approx([int(real["runs"])] * int(real["pods"]), abs=0.3)
+    assert {shape.node_selector for shape in load.shapes().values()} == {()}, "the flavor's pool is gone"
+    assert {each.at_us for each in load.queues} == {load.begin_us}
+    assert load.delays.release_us == pytest.approx(1.1 * SECOND, abs=0.1 * SECOND)
+
+
+def test_a_job_that_was_never_admitted_has_the_pods_of_its_workload(tmp_path):
+    changes = read_changes(FOREIGN / "kueue" / "not-admitted-quota.jsonl")
+    waiting = takewhile(lambda each: "07:05:08" not in json.dumps(each), changes)
+    with observed(tmp_path, waiting) as cluster:
+        load = load_of_store(cluster, None, None)
+    (job,) = (each for each in load.jobs if each.waited_us is None)
+    assert [each.count for each in job.pods] == [each.count for each in job.workload.pod_sets]
+    assert (load.left_out, job.needs, run(load).jobs) == ({}, 3, 1)
+
+
+def saved(path, *ends):
+    gpus = {"nvidia.com/gpu": "8"}
+    spec = {"restartPolicy": "Never", "containers": [{"name": "c", "resources": {"limits": gpus}}]}
+    node = {"kind": "Node", "apiVersion": "v1", "metadata": {"name": "n"}}
+    items = [node | {"status": {"allocatable": gpus | {"pods": "9"}}}]
+    for name, end in enumerate(ends):
+        start = "2026-03-01T01:00:00Z"
+        metadata = {"name": f"j{name}", "namespace": "ml", "uid": f"j{name}", "creationTimestamp": start}
+        job = {
+            "kind": "Job",
+            "apiVersion": "batch/v1",
+            "metadata": metadata,
+            "spec": {"template": {"spec": spec}},
+        }
+        items.append(job | {"status": {"startTime": start, "completionTime": f"2026-03-01T{end}:00Z"}})
+    path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    return load_of_saved(path)
+
+
+def test_saved_jobs_without_pods_run_from_their_start_to_their_completion(tmp_path):
+    load = saved(tmp_path / "saved.json", "02:00", "03:00")
+    assert [each.run_us // SECOND for job in load.jobs for each in job.pods] == [3600, 7200]
+    assert (load.is_recorded, run(load).wait_seconds.max) == (False, 3600)
+    with pytest.raises(CannotPlan, match="no Job or Pod that has ended"):
+        saved(tmp_path / "idle.json")
