@@ -1,32 +1,57 @@
-"""The chart of a plan as an SVG file: each figure of the waits over the nodes, a line for each policy."""
+"""The chart of a plan as an SVG file: each figure of the waits over the nodes.
+
+The scale of the waits is logarithmic, so that a crowded run does not flatten the others.
+Near zero it is linear.
+"""
 
 from collections.abc import Sequence
+from math import log1p
 from typing import Final, NamedTuple
 
 from ganger.api.pages.templating import part
 from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
-from ganger.queries.past.timeline import round_step
 from ganger.replay.planning.goal import Goal
 from ganger.replay.planning.plan import Plan
 from ganger.replay.planning.run import Run
 
 _TITLES: Final = {"mean": "mean", "p95": "p95", "max": "longest", "gpu_weighted": "GPU-weighted"}
-_STEPS: Final = 4
+_LINEAR_S: Final = 5
+_MARKS: Final = {
+    0: "0s",
+    10: "10s",
+    60: "1m",
+    600: "10m",
+    3600: "1h",
+    21_600: "6h",
+    86_400: "1d",
+    604_800: "7d",
+    2_592_000: "30d",
+    31_536_000: "1y",
+}
+
+
+class Line(NamedTuple):
+    """The runs under one policy and one set of queues, and the nodes that are `enough` for the goal."""
+
+    name: str
+    runs: list[Run]
+    enough: int | None
 
 
 class Point(NamedTuple):
-    """In percent of a panel, from its upper left. A run in which some jobs never start is not `is_whole`."""
+    """In percent of a panel, from its upper left. A run that leaves jobs without nodes is not `is_whole`."""
 
     x: float
     y: float
     text: str
     is_whole: bool
+    is_answer: bool
 
 
 class Panel(NamedTuple):
-    """`lines` has the points of each policy. `goal` is its depth, if the panel is about that figure."""
+    """`lines` has the points of each Line. `goal` is its depth, if the panel is about that figure."""
 
     title: str
     lines: list[list[Point]]
@@ -36,7 +61,6 @@ class Panel(NamedTuple):
 
 def plan_chart(plan: Plan, goal: Goal | None) -> str:
     """`plan` must have a run."""
-    policies = list(dict.fromkeys(run.policy for run in plan.runs))
     fewest, most = plan.runs[0].nodes, plan.runs[-1].nodes
     left, right = (fewest, most) if fewest < most else (fewest - 1, most + 1)
     step = next(
@@ -49,34 +73,50 @@ def plan_chart(plan: Plan, goal: Goal | None) -> str:
         Tick(percent_of(each, left, right), str(each))
         for each in range(fewest + -fewest % step, most + 1, step)
     ]
-    by_policy = [[run for run in plan.runs if run.policy == each] for each in policies]
-    panels = [_panel(figure, by_policy, (left, right), goal) for figure in _TITLES]
-    is_partial = any(run.never_started for run in plan.runs)
+    series: dict[tuple[str, str | None], list[Run]] = {}
+    for run in plan.runs:
+        series.setdefault((run.policy, run.queues), []).append(run)
+    answers = {each.policy: each.nodes for each in plan.enough}
+    has_queues = any(run.queues for run in plan.runs)
+    lines = [
+        Line(
+            f"{policy}, queues: {queues or 'none'}" if has_queues else policy,
+            runs,
+            answers.get(policy),
+        )
+        for (policy, queues), runs in series.items()
+    ]
+    panels = [_panel(figure, lines, (left, right), goal) for figure in _TITLES]
+    is_partial = not all(map(_is_whole, plan.runs))
     return part(
-        "plan_chart.html", {"policies": policies, "panels": panels, "ticks": ticks, "is_partial": is_partial}
+        "plan_chart.html", {"lines": lines, "panels": panels, "ticks": ticks, "is_partial": is_partial}
     )
 
 
-def _panel(
-    figure: str, by_policy: Sequence[Sequence[Run]], nodes: tuple[int, int], goal: Goal | None
-) -> Panel:
-    def wait(run: Run) -> int:
-        return round(float(getattr(run.wait_seconds, figure)) * SECOND)
+def _panel(figure: str, lines: Sequence[Line], nodes: tuple[int, int], goal: Goal | None) -> Panel:
+    def wait(run: Run) -> float:
+        return max(float(getattr(run.wait_seconds, figure)), run.pod_waits.max if figure == "max" else 0)
 
-    limit = round(goal.seconds * SECOND) if goal is not None and goal.figure == figure else None
-    longest = max(SECOND, limit or 0, *(wait(run) for runs in by_policy for run in runs))
-    step = round_step(0, longest, _STEPS + 1)
-    top = longest + -longest % step
+    limit = goal.seconds if goal is not None and goal.figure == figure else None
+    longest = max(1, limit or 0, *(wait(run) for line in lines for run in line.runs))
+    top = next((mark for mark in _MARKS if mark >= longest), longest)
 
-    def point(run: Run) -> Point:
-        text = f"{run.policy}, {run.nodes} nodes: {duration(wait(run))}"
+    def depth(seconds: float) -> float:
+        return round(100 - 100 * log1p(seconds / _LINEAR_S) / log1p(top / _LINEAR_S), 2)
+
+    def point(line: Line, run: Run) -> Point:
+        text = f"{line.name}, {run.nodes} nodes: {duration(round(wait(run) * SECOND))}"
         return Point(
-            percent_of(run.nodes, *nodes), percent_of(top - wait(run), 0, top), text, not run.never_started
+            percent_of(run.nodes, *nodes), depth(wait(run)), text, _is_whole(run), run.nodes == line.enough
         )
 
     return Panel(
         _TITLES[figure],
-        [list(map(point, runs)) for runs in by_policy],
-        [Tick(percent_of(top - each, 0, top), duration(each)) for each in range(0, top + 1, step)],
-        None if limit is None else percent_of(top - limit, 0, top),
+        [[point(line, run) for run in line.runs] for line in lines],
+        [Tick(depth(mark), label) for mark, label in _MARKS.items() if mark <= top],
+        None if limit is None else depth(limit),
     )
+
+
+def _is_whole(run: Run) -> bool:
+    return not run.never_started and not run.pod_waits.stranded
