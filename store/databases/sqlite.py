@@ -30,6 +30,7 @@ BUSY_TIMEOUT_S = 5.0
 _ROWS_A_STATEMENT = 32
 """One statement for so many rows takes half the time of one for each, and yields to other threads once."""
 
+_NOT_UTF8: Final = "Could not decode to UTF-8"
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
 
@@ -91,7 +92,10 @@ class SQLite:
 
         @event.listens_for(self.engine, "connect")
         def _connected(connection: sqlite3.Connection, _record: object) -> None:
-            connection.execute(f"PRAGMA synchronous = {synchronous}")
+            try:
+                connection.execute(f"PRAGMA synchronous = {synchronous}")  # this reads the schema
+            except UnicodeDecodeError as error:  # SQLite's message quotes the damaged part of the schema
+                raise sqlite3.DatabaseError(f"{_NOT_UTF8}: {error}") from error
             connection.execute("PRAGMA foreign_keys = ON")
             connection.execute(f"PRAGMA journal_size_limit = {WAL_LIMIT}")
             # Not `mode=ro`: such a connection cannot remove the -wal and -shm files when it closes.
@@ -161,7 +165,7 @@ class SQLite:
         if code is not None and code & 0xFF in _ERRORS:  # the low byte is the primary result code
             kind, text = _ERRORS[code & 0xFF]
             return kind(f"the store {where} {text} ({cause})")
-        if "Could not decode to UTF-8" in str(cause):  # said by sqlite3 itself, without a code
+        if _NOT_UTF8 in str(cause):  # said by sqlite3 itself, without a code
             return errors.StoreDamaged(f"the store {where} is damaged: it contains text that is not UTF-8")
         return errors.StoreError(f"the store {where} reported an error: {cause}")
 

@@ -145,3 +145,10 @@ def everything(store: Store) -> list[object]:
     """What a reader can learn about the log."""
     log = EventLog(store, "default")
     return [log.head(), list(log.read()), list(log.history("Pod/default/a")), log.get(50), log.position_at(5)]
+
+
+def test_a_schema_that_is_not_utf8_is_called_damaged(closed_store: Path, tmp_path: Path) -> None:
+    path = tmp_path / "damaged.db"
+    path.write_bytes(closed_store.read_bytes().replace(b"CREATE TABLE events", b"CREATE \xd4ABLE events"))
+    with pytest.raises(GangerError, match="is damaged: it contains text that is not UTF-8"):
+        open_store(str(path), create=False)
