@@ -30,7 +30,7 @@ BUSY_TIMEOUT_S = 5.0
 _ROWS_A_STATEMENT = 32
 """One statement for so many rows takes half the time of one for each, and yields to other threads once."""
 
-_NOT_UTF8: Final = "Could not decode to UTF-8"
+_NOT_UTF8 = "Could not decode to UTF-8"
 _BEGIN = "ganger_begin"
 """Execution option: the statement that begins a transaction, empty for none."""
 
