@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_json, progress
+from ganger.cli.console import note, print_json, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import AgeOrMoment, moment_of
 from ganger.cli.policies import config_in_file, config_of_policy
@@ -43,6 +43,13 @@ class _GoalText(click.ParamType):
     metavar="NAME|FILE",
     help="Run under gpu, kube-scheduler or a configuration; can be repeated. Default: both policies.",
 )
+@click.option(
+    "--queues",
+    multiple=True,
+    metavar="FILE|none",
+    help="Run with Kueue's objects in FILE, or without queues; can be repeated. Default: the recorded ones.",
+)
+@click.option("--by", type=click.Choice(("namespace", "queue", "size")), help="Show a row for each group.")
 @click.option(
     "--nodes",
     type=options.WholeNumber(0, 100_000),
@@ -81,6 +88,8 @@ def command(
     *,
     trace: Path | None,
     named: tuple[str, ...],
+    queues: tuple[str, ...],
+    by: str | None,
     nodes: tuple[int, ...],
     like: str | None,
     goal: "Goal | None",
@@ -92,7 +101,7 @@ def command(
     chart: Path | None,
     output: str | None,
 ) -> None:
-    """Run a load again, with other nodes or another policy.
+    """Run a load again, with other nodes, other queues or another policy.
 
     The load is that of the store, or of TRACE, a folder with nodes.csv and jobs.csv. Nothing is written to
     the store. Ctrl-C prints the runs that have ended.
@@ -101,7 +110,8 @@ def command(
     from ganger.replay.planning.executors import dask_cluster, processes
     from ganger.replay.planning.load import without_misfits
     from ganger.replay.planning.node_pool import pool_like
-    from ganger.replay.planning.plan import Planner
+    from ganger.replay.planning.plan import Planner, RunName
+    from ganger.replay.planning.queues.sets import own_queues, queue_sets
 
     _refuse_together({"TRACE": trace}, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
@@ -114,21 +124,27 @@ def command(
     # The run with the nodes and the policy of the store shows the error of the model.
     same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
     policies = asked if own is None or same is None else {same: own, **asked}
+    loads = queue_sets(load, queues or (own_queues(load) or "none",), note)
+    series = [(policy, name) for policy in asked for name in loads]
+    wanted = [RunName(*each, count) for each in series for count in nodes or (len(pool),)]
+    baseline = wanted[0] if same is None else RunName(same, own_queues(load), len(pool))
+    if baseline.queues not in loads:
+        loads = queue_sets(load, (baseline.queues or "none",), note) | loads
+    goal = goal and goal._replace(in_each_group=by is not None)
     is_complete = False
     with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
-        planner = Planner(load, pool, policies, executor, bar)
+        planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue")
         with suppress(KeyboardInterrupt):
-            wanted = [(name, count) for name in asked for count in nodes or (len(pool),)]
-            planner.run([*wanted, *([] if same is None else [(same, len(pool))])])
+            planner.run([baseline, *wanted])
             if goal is not None:
-                planner.search(goal, list(asked))
+                planner.search(goal, series)
             is_complete = True
     plan = planner.plan(complete=is_complete)
     if output == "json":
-        print_json(plan)
+        print_json(plan.as_json(with_groups=by is not None))
     else:
-        as_it_was = None if same is None or speedup > 1 else (same, len(pool))
-        print("\n".join(plan_lines(plan, goal, as_it_was, nodes or (len(pool),))))
+        shown, is_as_it_was = nodes or (len(pool),), same is not None and speedup == 1
+        print("\n".join(plan_lines(plan, goal, baseline, shown, by=by, is_as_it_was=is_as_it_was)))
     if chart is not None and plan.runs:
         from ganger.api.pages.plan_chart import plan_chart
 

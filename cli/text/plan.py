@@ -1,53 +1,58 @@
-"""A plan as text: a row for each run, and one sentence that sums them up."""
+"""A plan as text: a row for each run, and the sentences that sum them up."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator, Sequence
+from typing import Final
 
 from ganger.cli.console import align
+from ganger.cli.text.plan_changes import change_lines, length, queues_of
 from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.plan import Enough, Plan, Recorded
+from ganger.replay.planning.plan import Enough, Plan, Recorded, RunName, name_of
 from ganger.replay.planning.run import Run
-from ganger.replay.planning.waits import WaitSeconds
+from ganger.replay.planning.waits import GroupWaits
 
-_HEADERS = ("POLICY", "NODES", "MEAN", "P95", "LONGEST", "GPU-WEIGHTED", "GPU USE", "NEVER STARTED")
+_WAITS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
 
 
 def plan_lines(
-    plan: Plan, goal: Goal | None, same: tuple[str, int] | None, asked: Collection[int]
+    plan: Plan,
+    goal: Goal | None,
+    baseline: RunName,
+    asked: Collection[int],
+    *,
+    by: str | None,
+    is_as_it_was: bool,
 ) -> list[str]:
-    """`same` names the run with the policy and the nodes of the store.
+    """Other runs are compared with `baseline`. If it `is_as_it_was`, it shows the error of the model.
 
     Of a search, only the neighbours of its answer are shown, and the numbers of nodes that were `asked` for.
     """
     if not plan.runs:
         return ["No run has ended."]
-    first = next((run for run in plan.runs if (run.policy, run.nodes) == same), None)
-    found = {each.policy: each.nodes for each in plan.enough}
+    first = next((run for run in plan.runs if name_of(run) == baseline), None)
+    same = first if is_as_it_was else None
+    found = {(each.policy, each.queues): each.nodes for each in plan.enough}
     shown = (
         run
         for run in plan.runs
-        if run is first
+        if run is same
         or run.nodes in asked
-        or (near := found.get(run.policy)) is None
+        or (near := found.get((run.policy, run.queues))) is None
         or abs(run.nodes - near) <= 1
     )
-    runs = sorted(shown, key=lambda run: run is not first)
-    rows: list[tuple[str, ...]] = [_HEADERS if goal is None else (*_HEADERS, "GOAL")]
-    if (was := plan.recorded) is not None:
-        cells = (
-            "as it was",
-            str(same[1]) if same else "-",
-            *_waits(was.wait_seconds),
-            "-",
-            str(was.never_started),
-        )
-        rows.append(cells if goal is None else (*cells, "-"))
-    rows += (_row(run, goal) for run in runs)
-    lines = [*align(rows), "", _summary(plan, goal)]
-    if was is not None and first is not None:
-        lines.append(_error(was, first))
+    runs = sorted(shown, key=lambda run: run is not same)
+    has_queues = any(run.queues for run in runs)
+    lines = [
+        *_table(plan.recorded, runs, same, goal, by),
+        "",
+        _summary(plan, goal, by, has_queues=has_queues),
+    ]
+    if first is not None and goal is None and (has_queues or by):
+        lines += change_lines(first, runs, by or "queue")
+    if plan.recorded is not None and same is not None:
+        lines.append(_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
     lines.append(
         f"The load has {so_many(runs[0].jobs, 'job')}." + (f" Left out: {left_out}." if left_out else "")
@@ -56,59 +61,100 @@ def plan_lines(
     return lines
 
 
-def _row(run: Run, goal: Goal | None) -> tuple[str, ...]:
-    use = "-" if run.gpu_use is None else f"{run.gpu_use:.0%}"
-    row = (run.policy, str(run.nodes), *_waits(run.wait_seconds), use, str(run.never_started))
-    return row if goal is None else (*row, "met" if goal.is_met_by(run) else "missed")
-
-
-def _waits(waits: WaitSeconds) -> tuple[str, ...]:
-    return tuple(map(_length, (waits.mean, waits.p95, waits.max, waits.gpu_weighted)))
-
-
-def _length(seconds: float) -> str:
-    """In one unit, so that a column is easy to compare."""
-    amount, unit = (
-        (seconds / 3600, "h") if seconds >= 3600 else (seconds / 60, "m") if seconds >= 60 else (seconds, "s")
+def _table(
+    was: Recorded | None, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None
+) -> list[str]:
+    has_queues = any(run.queues for run in runs)
+    columns = {
+        "POLICY": True,
+        "QUEUES": has_queues,
+        "NODES": True,
+        str(by).upper(): by is not None,
+        "JOBS": by is not None,
+        **dict.fromkeys((*_WAITS, "GPU USE", "NEVER STARTED"), True),
+        "PREEMPTIONS": has_queues or any(run.preemptions for run in runs),
+        "GOAL": goal is not None,
+    }
+    rows: list[dict[str, object]] = []
+    if was is not None:
+        own = {} if same is None else {"QUEUES": same.queues or "none", "NODES": same.nodes}
+        rows += _rows(was, {"POLICY": "as it was", **own}, by)
+    for run in runs:
+        cells = {
+            "POLICY": run.policy,
+            "QUEUES": run.queues or "none",
+            "NODES": run.nodes,
+            "GPU USE": "-" if run.gpu_use is None else f"{run.gpu_use:.0%}",
+            "PREEMPTIONS": run.preemptions,
+            "GOAL": "met" if goal is not None and goal.is_met_by(run) else "missed",
+        }
+        rows += _rows(run, cells, by)
+    headers = [name for name, is_shown in columns.items() if is_shown]
+    blank = ["-" if "POLICY" in row else " " for row in rows]
+    return align(
+        [headers, *([str(row.get(name, blank[n])) for name in headers] for n, row in enumerate(rows))]
     )
-    return f"{amount:.{1 if 0 < amount < 100 else 0}f}{unit}"
 
 
-def _summary(plan: Plan, goal: Goal | None) -> str:
+def _rows(whole: Run | Recorded, cells: dict[str, object], by: str | None) -> Iterator[dict[str, object]]:
+    yield {**cells, **_figures(whole), str(by).upper(): "(all)"}
+    if by is not None:
+        yield from ({**_figures(each), by.upper(): each.name} for each in whole.groups)
+
+
+def _figures(of: Run | Recorded | GroupWaits) -> dict[str, object]:
+    """Where no job started, there is no wait to show."""
+    waits, has_waits = of.wait_seconds, of.never_started < of.jobs
+    lengths = (
+        length(each) if has_waits else "-" for each in (waits.mean, waits.p95, waits.max, waits.gpu_weighted)
+    )
+    return {"JOBS": of.jobs, **dict(zip(_WAITS, lengths, strict=True)), "NEVER STARTED": of.never_started}
+
+
+def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool) -> str:
+    def under(one: Run | Enough) -> str:
+        return f"{one.policy} and {queues_of(one.queues)}" if has_queues else one.policy
+
     if not plan.complete:
         return "The plan was interrupted. These are the runs that had ended."
     if goal is not None:
-        within = go_duration(round(goal.seconds * SECOND))
-        return f"For a {goal.figure} wait within {within}: {'; '.join(map(_enough, plan.enough))}."
-    ranked = sorted(plan.runs, key=lambda run: (run.never_started, run.wait_seconds.gpu_weighted, run.nodes))
+        within = go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
+        found = "; ".join(f"under {under(each)}, {_enough(each.nodes)}" for each in plan.enough)
+        return f"For a {goal.figure} wait within {within}: {found}."
+    ranked = sorted(
+        plan.runs,
+        key=lambda run: (run.never_started, run.pod_waits.stranded, run.wait_seconds.gpu_weighted, run.nodes),
+    )
     best, worst = ranked[0], ranked[-1]
-    said = f"Under {best.policy} with {so_many(best.nodes, 'node')}, {_outcome(best)}"
+    said = f"Under {under(best)} with {so_many(best.nodes, 'node')}, {_outcome(best)}"
     if (best.never_started, best.wait_seconds) == (worst.never_started, worst.wait_seconds):
         return f"{said}{', as in the other runs' if ranked[1:] else ''}."
-    return f"{said}; under {worst.policy} with {worst.nodes}, {_outcome(worst)}."
+    return f"{said}; under {under(worst)} with {worst.nodes}, {_outcome(worst)}."
 
 
-def _enough(found: Enough) -> str:
-    if found.nodes is None:
-        return f"under {found.policy}, no number of nodes is enough"
-    fewer = f" and {found.nodes - 1} {number_of(found.nodes - 1, 'is', 'are')} not" if found.nodes else ""
-    nodes = f"{so_many(found.nodes, 'node')} {number_of(found.nodes, 'is', 'are')}"
-    return f"under {found.policy}, {nodes} enough{fewer}"
+def _enough(nodes: int | None) -> str:
+    if nodes is None:
+        return "no number of nodes is enough"
+    fewer = f" and {nodes - 1} {number_of(nodes - 1, 'is', 'are')} not" if nodes else ""
+    return f"{so_many(nodes, 'node')} {number_of(nodes, 'is', 'are')} enough{fewer}"
 
 
 def _outcome(run: Run) -> str:
+    if run.never_started == run.jobs:
+        return "no job starts"
     waits = run.wait_seconds
     never = f", and {so_many(run.never_started, 'job')} never started" if run.never_started else ""
-    return f"jobs wait {_length(waits.mean)} on average and {_length(waits.max)} at most{never}"
+    return f"jobs wait {length(waits.mean)} on average and {length(waits.max)} at most{never}"
 
 
-def _error(recorded: Recorded, run: Run) -> str:
+def _error(recorded: Recorded, run: Run, by: str | None) -> str:
     was, more = recorded.wait_seconds, run.never_started - recorded.never_started
     if was == run.wait_seconds and not more:
         return "With the same nodes and policy, a run has exactly the waits of the store."
     pairs = (("mean", was.mean, run.wait_seconds.mean), ("p95", was.p95, run.wait_seconds.p95))
     errors = (
-        f"{name} by {'+' if ran >= real else '-'}{_length(abs(ran - real))}" for name, real, ran in pairs
+        f"{name} by {'+' if ran >= real else '-'}{length(abs(ran - real))}" for name, real, ran in pairs
     )
     never = f", never started by {more:+}" if more else ""
-    return f"The first two rows differ by the error of the model: {', '.join(errors)}{never}."
+    rows = "rows" if by is None else "rows for all jobs"
+    return f"The first two {rows} differ by the error of the model: {', '.join(errors)}{never}."

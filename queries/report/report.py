@@ -20,9 +20,7 @@ from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.queries.report.rows import JobRow, Period, Projection
 from ganger.queries.report.totals import GpuHours, GroupBy, Report, ReportGroup, WaitFigures, WaitHours
-from ganger.queries.report.waits import SIZES, percentile, size_of
-
-NO_QUEUE: Final = "(none)"
+from ganger.queries.report.waits import NO_QUEUE, SIZES, percentile, size_of
 
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),

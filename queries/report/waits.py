@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
+NO_QUEUE: Final = "(none)"
+
 _BY_MOST_GPUS: Final = {0: "0", 1: "1", 4: "2-4", 8: "5-8", 32: "9-32"}
 SIZES: Final = (*_BY_MOST_GPUS.values(), "33+")
 """The smallest first."""

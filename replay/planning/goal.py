@@ -24,12 +24,14 @@ class Goal(NamedTuple):
 
     figure: str
     seconds: float
+    in_each_group: bool = False
 
     def is_met_by(self, run: Run) -> bool:
         pods = run.pod_waits
         if run.never_started or pods.stranded or (self.figure == "max" and pods.max > self.seconds):
             return False
-        return bool(getattr(run.wait_seconds, self.figure) <= self.seconds)
+        waits = (run.wait_seconds, *(each.wait_seconds for each in run.groups if self.in_each_group))
+        return all(getattr(each, self.figure) <= self.seconds for each in waits)
 
 
 def enough(met: Mapping[int, bool]) -> int | None:

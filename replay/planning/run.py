@@ -24,7 +24,7 @@ from ganger.replay.planning.load import Job, Load, Node, Pods, Template
 from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
 from ganger.replay.planning.queues.admissions import Admissions, was_admitted
 from ganger.replay.planning.unlogged import UnloggedCluster
-from ganger.replay.planning.waits import WaitSeconds, wait_seconds
+from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
 from ganger.replay.simulating.simulate import await_arrival
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.loop import Worker, earliest
@@ -49,6 +49,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     queues: str | None = None
     preemptions: int = 0
     pod_waits: PodWaits = PodWaits()
+    groups: tuple[GroupWaits, ...] = ()
 
 
 @dataclass(slots=True)
@@ -71,9 +72,15 @@ class _Active:
 
 
 def run_load(
-    load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured, *, policy: str, count: int
+    load: Load,
+    nodes: Sequence[Node],
+    config: ev.SchedulerConfigured,
+    *,
+    policy: str,
+    count: int,
+    by: str = "queue",
 ) -> Run:
-    """`policy` and `count` only name the run."""
+    """`policy` and `count` only name the run. Its `groups` are `by` namespace, queue or size."""
     running = _Running(load, nodes, config)
     arrivals = enumerate(zip(map(_as_it_comes, load.jobs), load.gpus(), strict=True))
     for number, (job, gpus) in sorted(arrivals, key=lambda each: each[1][0].submitted_us):
@@ -90,7 +97,8 @@ def run_load(
         jobs=jobs,
         never_started=jobs - len(running.waits),
         gpu_use=gpu_use,
-        wait_seconds=wait_seconds(running.waits),
+        wait_seconds=wait_seconds(list(running.waits.values())),
+        groups=groups_of(load, {number: wait for number, (wait, _) in running.waits.items()}, by),
         attempts=running.attempts,
         preemptions=running.preemptions,
         pod_waits=running.owed.waits([job.name for job in load.jobs]),
@@ -105,7 +113,8 @@ def _as_it_comes(job: Job) -> Job:
 
 class _Running:
     def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
-        self.waits: list[tuple[int, int]] = []
+        self.waits: dict[int, tuple[int, int]] = {}
+        """The microseconds and the GPUs of each job that has started, by its number."""
         self.attempts = self.preemptions = 0
         self.owed = OwedNodes()
         self._chosen: set[str] = set()
@@ -321,7 +330,7 @@ class _Running:
             active.lacks -= 1
             if not active.lacks:
                 if active.since_us is not None:
-                    self.waits.append((self._clock.now() - active.since_us, active.gpus))
+                    self.waits[active.number] = self._clock.now() - active.since_us, active.gpus
                     self.owed.start(active.number, self._clock.now())
                 self._has_nodes(active)
 

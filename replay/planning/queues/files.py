@@ -18,6 +18,7 @@ from ganger.live.queues.kueue import queues
 from ganger.live.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.replay.planning.load import CannotPlan, Load, QueueChange
 from ganger.replay.planning.queues.kueue_rules import rule_faults, schema_faults
+from ganger.replay.planning.queues.limits import never_admitted
 
 _READERS: Final = {
     "ClusterQueue": queues.read_cluster_queue,
@@ -35,6 +36,7 @@ def without_queues(load: Load) -> Load:
 def with_queues(load: Load, path: Path) -> Load:
     """`load` with the objects in `path` for its whole time. Raises CannotPlan or BadRequest for a bad file.
 
+    A job that can never be admitted is a fault of the file, unless the load's own queues refuse it, too.
     Of Kueue's Configuration, only the presence of fair sharing counts.
     """
     if all(job.workload is None for job in load.jobs):
@@ -45,7 +47,10 @@ def with_queues(load: Load, path: Path) -> Load:
     changes = sorted((*kept, *given), key=lambda each: each.at_us)
     file.check_flavors({each.key for each in changes if each.kind == "ResourceFlavor" and each.manifest})
     fair_sharing = load.fair_sharing if file.fair_sharing is None else file.fair_sharing
-    return replace(load, queues=tuple(changes), fair_sharing=fair_sharing)
+    changed = replace(load, queues=tuple(changes), fair_sharing=fair_sharing)
+    if hopeless := never_admitted(changed):
+        file.check_jobs(load, {n: hopeless[n] for n in sorted(hopeless.keys() - never_admitted(load).keys())})
+    return changed
 
 
 class _QueueFile:
@@ -78,6 +83,15 @@ class _QueueFile:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
                         rule = "neither this file nor the load has such a ResourceFlavor"
                         raise self.refusal(document, str(faults.not_found(field, name, rule)))
+
+    def check_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
+        """Refuse the first of the jobs that are `hopeless`, at the object that its reason names."""
+        for number, reason in hopeless.items():
+            others = f" and {len(hopeless) - 1} more" if len(hopeless) > 1 else ""
+            problem = f"the job {load.jobs[number].name}{others} can never be admitted: {reason}"
+            named = (one for (kind, key), one in self.objects.items() if f"{kind} {key} " in f"{reason} ")
+            document = next(named, self._documents[0])
+            raise CannotPlan(f"{document.source}, line {self._line(document, '')}: {problem}")
 
     def refusal(self, document: Document, problem: str) -> CannotPlan:
         """`problem` can begin with the path of a field, whose line is then named."""

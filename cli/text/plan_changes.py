@@ -1,0 +1,69 @@
+"""Which groups of jobs gain in a run of a plan and which lose, against the baseline."""
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.replay.planning.queues.sets import RECORDED
+from ganger.replay.planning.run import Run
+from ganger.replay.planning.waits import GroupWaits
+
+_SHOWN: Final = 3
+_SAME_SHARE: Final = 0.05
+"""A mean wait that changes by less than this part of it, or by less than a second, counts as the same."""
+
+
+def change_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
+    """A line for each of the other `runs`. Which jobs start counts before how long they wait."""
+    if not (others := [run for run in runs if run is not baseline]):
+        return
+    yield f"The mean wait by {by}, compared with {' and '.join(_differences(baseline, others))}:"
+    for run in others:
+        changes = [_change(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)]
+        gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
+        lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
+        said = f"{_some(gain, 'gain', by)}; {_some(lose, 'lose', by)}" if gain or lose else "little changes"
+        if (more := _without_nodes(run) - _without_nodes(baseline)) > 0:
+            said += f". That is no improvement: {so_many(more, 'more job')} cannot run"
+        yield f"  With {' and '.join(_differences(run, [baseline]))}, {said}."
+
+
+def queues_of(name: str | None) -> str:
+    return "no queues" if name is None else "the recorded queues" if name == RECORDED else name
+
+
+def length(seconds: float) -> str:
+    """In one unit, so that a column is easy to compare."""
+    amount, unit = (
+        (seconds / 3600, "h") if seconds >= 3600 else (seconds / 60, "m") if seconds >= 60 else (seconds, "s")
+    )
+    return f"{amount:.{1 if 0 < amount < 100 else 0}f}{unit}"
+
+
+def _differences(run: Run, others: Sequence[Run]) -> list[str]:
+    def words(one: Run) -> tuple[str, ...]:
+        return f"policy {one.policy}", queues_of(one.queues), so_many(one.nodes, "node")
+
+    return [own for own, *theirs in zip(*map(words, (run, *others)), strict=True) if set(theirs) != {own}]
+
+
+def _change(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
+    """How much worse off the group is, and that in words."""
+    name = f"size {new.name}" if by == "size" else new.name
+    if more := new.never_started - old.never_started:
+        jobs = so_many(abs(more), "fewer job" if more > 0 else "more job")
+        return (more, 0), f"{name} ({jobs} {number_of(abs(more), 'starts', 'start')})"
+    was, now = old.wait_seconds.mean, new.wait_seconds.mean
+    is_same = abs(now - was) < max(was * _SAME_SHARE, 1)
+    return (0, 0 if is_same else now - was), f"{name} ({length(was)} to {length(now)})"
+
+
+def _some(groups: list[str], verb: str, by: str) -> str:
+    if len(groups) > _SHOWN:
+        groups = [*groups[:_SHOWN], f"{len(groups) - _SHOWN} more"]
+    *first, last = groups or [f"no {by}"]
+    return f"{', '.join(first)} and {last} {verb}" if first else f"{last} {verb}s"
+
+
+def _without_nodes(run: Run) -> int:
+    return run.never_started + run.pod_waits.stranded
