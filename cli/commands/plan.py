@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
     from ganger.replay.planning.goal import Goal
     from ganger.replay.planning.load import Load
+    from ganger.replay.planning.plan import RunName
 
 
 class _GoalText(click.ParamType):
@@ -111,12 +112,10 @@ def command(
     from ganger.replay.planning.load import without_misfits
     from ganger.replay.planning.node_pool import pool_like
     from ganger.replay.planning.plan import Planner, RunName
-    from ganger.replay.planning.queues.sets import own_queues, queue_sets
 
     _refuse_together({"TRACE": trace}, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
-    if chart is not None and not chart.parent.is_dir():
-        raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
+    _check_folder_of(chart)
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, own = _load(settings, trace, since, until)
     load = without_misfits(load).sped_up(speedup)
@@ -124,18 +123,15 @@ def command(
     # The run with the nodes and the policy of the store shows the error of the model.
     same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
     policies = asked if own is None or same is None else {same: own, **asked}
-    loads = queue_sets(load, queues or (own_queues(load) or "none",), note)
-    series = [(policy, name) for policy in asked for name in loads]
-    wanted = [RunName(*each, count) for each in series for count in nodes or (len(pool),)]
-    baseline = wanted[0] if same is None else RunName(same, own_queues(load), len(pool))
-    if baseline.queues not in loads:
-        loads = queue_sets(load, (baseline.queues or "none",), note) | loads
+    loads, baseline, series = _compared(
+        load, queues, list(asked), same, nodes[0] if nodes and not same else len(pool)
+    )
     goal = goal and goal._replace(in_each_group=by is not None)
     is_complete = False
     with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
         planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue")
         with suppress(KeyboardInterrupt):
-            planner.run([baseline, *wanted])
+            planner.run([baseline, *(RunName(*each, n) for each in series for n in nodes or (len(pool),))])
             if goal is not None:
                 planner.search(goal, series)
             is_complete = True
@@ -159,6 +155,30 @@ def _refuse_together(one: dict[str, object], others: dict[str, object]) -> None:
     for name, value in one.items():
         for other in (other for other, given in others.items() if value is not None and given is not None):
             raise click.UsageError(f"{other} does not go with {name}", click.get_current_context())
+
+
+def _compared(
+    load: "Load", queues: tuple[str, ...], policies: list[str], same: str | None, nodes: int
+) -> "tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]":
+    """The load with each set of queues, the baseline, and the pairs of policy and queues that were asked for.
+
+    The baseline has the store's policy, called `same`, and its queues. For a trace it is the first pair.
+    """
+    from ganger.replay.planning.plan import RunName
+    from ganger.replay.planning.queues.sets import own_queues, queue_sets
+
+    own = own_queues(load)
+    loads = queue_sets(load, queues or (own or "none",), note)
+    series = [(policy, name) for policy in policies for name in loads]
+    baseline = RunName(*series[0], nodes) if same is None else RunName(same, own, nodes)
+    if baseline.queues not in loads:
+        loads = queue_sets(load, (own or "none",), note) | loads
+    return loads, baseline, series
+
+
+def _check_folder_of(chart: Path | None) -> None:
+    if chart is not None and not chart.parent.is_dir():
+        raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
 
 
 def _config_of(name: str) -> "SchedulerConfigured":

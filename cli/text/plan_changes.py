@@ -54,7 +54,7 @@ def _change(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float
         jobs = so_many(abs(more), "fewer job" if more > 0 else "more job")
         return (more, 0), f"{name} ({jobs} {number_of(abs(more), 'starts', 'start')})"
     was, now = old.wait_seconds.mean, new.wait_seconds.mean
-    is_same = abs(now - was) < max(was * _SAME_SHARE, 1)
+    is_same = abs(now - was) < max(was * _SAME_SHARE, 1) or length(was) == length(now)
     return (0, 0 if is_same else now - was), f"{name} ({length(was)} to {length(now)})"
 
 

@@ -60,4 +60,4 @@ def _notes(load: Load, own: Load) -> Iterator[str]:
         each.weight for each in objects.cohorts.values()
     }
     if weights - {1} and not load.fair_sharing:
-        yield "weights have no effect without fair sharing: add Kueue's Configuration with fairSharing to the file"
+        yield "weights have no effect without fair sharing: add a Configuration with fairSharing to the file"
