@@ -23,6 +23,7 @@ from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
 from ganger.replay.planning.load import Job, Load, Node, Pods, Template
 from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
 from ganger.replay.planning.queues.admissions import Admissions, was_admitted
+from ganger.replay.planning.queues.jobs import without_loose_gangs
 from ganger.replay.planning.unlogged import UnloggedCluster
 from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
 from ganger.replay.simulating.simulate import await_arrival
@@ -81,6 +82,7 @@ def run_load(
     by: str = "queue",
 ) -> Run:
     """`policy` and `count` only name the run. Its `groups` are `by` namespace, queue or size."""
+    load = load if config.gpu is not None else without_loose_gangs(load)
     running = _Running(load, nodes, config)
     arrivals = enumerate(zip(map(_as_it_comes, load.jobs), load.gpus(), strict=True))
     for number, (job, gpus) in sorted(arrivals, key=lambda each: each[1][0].submitted_us):
@@ -108,7 +110,7 @@ def run_load(
 def _as_it_comes(job: Job) -> Job:
     if job.workload is None or was_admitted(job):
         return job
-    return msgspec.structs.replace(job, submitted_us=job.created_us, delay_us=0)
+    return msgspec.structs.replace(job, submitted_us=job.created_us)
 
 
 class _Running:
@@ -294,8 +296,8 @@ class _Running:
                     self._ended(state, key)
                 case ev.PodBound(pod=key, node=node):
                     self._chosen.add(node)
-                    self._take(state, key)
                     self._keep_run_time(state, key)
+                    self._take(state, key)
                 case ev.GroupAttempted():
                     self.attempts += 1
                 case ev.PodAdded(key=key, node=str()):
@@ -328,11 +330,27 @@ class _Running:
         active, _ = self._pods[key]
         if active.lacks is not None:
             active.lacks -= 1
+            if active.job.workload is not None and active.job.workload.starts_together:
+                self._start_together(state, active, key)
             if not active.lacks:
                 if active.since_us is not None:
                     self.waits[active.number] = self._clock.now() - active.since_us, active.gpus
                     self.owed.start(active.number, self._clock.now())
                 self._has_nodes(active)
+
+    def _start_together(self, state: State, active: _Active, key: str) -> None:
+        """The Pod `key` has got its node. Its run time begins when the last Pod of its job has one, too."""
+        if active.lacks:
+            if self._pods[key][1].node is None:
+                state.pod_to_change(key).run_us = None
+            return
+        for other in (each for each in active.pods if each in self._on_nodes):
+            pod, run_us, now = state.pods[other], self._pods[other][1].run_us, self._clock.now()
+            if pod.run_us is None and run_us is not None:
+                state.pod_to_change(other).run_us = now + run_us - (pod.started_us or now - now % SECOND)
+                if pod.started_us is not None:  # the kubelet plans its end at the next event
+                    status = {"phase": "Running", "startTime": rfc3339(pod.started_us)}
+                    self._next.append(ev.PodUpdated(key=other, status=msgspec.Raw(_encode(status))))
 
     def _has_nodes(self, active: _Active) -> None:
         active.lacks = active.since_us = None

@@ -10,12 +10,26 @@ from msgspec.structs import asdict, replace
 
 from ganger.domain.log.envelope import canonical
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
+from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.jobs.manifests import Section
 from ganger.live.queues.kueue.workloads import pod_set_of
 from ganger.replay.planning.load import Job, Load, Pods
 from ganger.replay.planning.queues.objects import NO_NAMESPACE, objects_over_time
 
 _POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
+
+
+def without_loose_gangs(load: Load) -> Load:
+    """`load` as kube-scheduler sees it, for which a Workload of Kueue is no gang."""
+
+    def loose(job: Job) -> Job:
+        systems = {dict(load.templates[each.template].annotations).get(SYSTEM) for each in job.groups}
+        if job.workload is None or not job.workload.is_loose or systems != {"Kueue"}:
+            return job
+        pods, later = (tuple(replace(x, group=None) for x in some) for some in (job.pods, job.later))
+        return replace(job, pods=pods, later=later, groups=())
+
+    return replace(load, jobs=tuple(map(loose, load.jobs)))
 
 
 class QueuedJobs:

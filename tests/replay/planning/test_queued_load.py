@@ -6,6 +6,7 @@ from itertools import takewhile
 
 import pytest
 from msgspec import Raw
+from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
@@ -94,3 +95,15 @@ def test_saved_jobs_without_pods_run_from_their_start_to_their_completion(tmp_pa
     assert (load.is_recorded, run(load).wait_seconds.max) == (False, 3600)
     with pytest.raises(CannotPlan, match="no Job or Pod that has ended"):
         saved(tmp_path / "idle.json")
+
+
+def test_the_first_pod_of_a_workload_takes_a_node_and_runs_once_the_last_has_one(load):
+    single, _, pair, *_ = load.jobs  # one Pod of 8 GPUs for 26 s, and two for 30 s
+    at = [load.begin_us + each * SECOND for each in range(3)]
+    jobs = [
+        replace(job, created_us=t, submitted_us=t) for job, t in zip((single, pair, single), at, strict=True)
+    ]
+    alone = replace(load, jobs=tuple(jobs), queues=())
+    assert run(alone, load.nodes[:2]).wait_seconds.max == pytest.approx(26 + 30 - 2, abs=0.5)
+    paused = replace(alone, jobs=(replace(jobs[0], delay_us=7 * SECOND),))
+    assert run(paused).wait_seconds.max == 7
