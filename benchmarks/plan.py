@@ -12,7 +12,7 @@ from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
 from ganger.cli.policies import config_of_policy
-from ganger.domain.kube.policy import GPU
+from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.replay.planning.load import load_of_trace
 from ganger.replay.planning.run import run_load
 from ganger.replay.simulating.traces import Trace
@@ -34,13 +34,15 @@ def measure() -> list[Row]:
 def _one_run(trace: Trace) -> list[Row]:
     load, runs = load_of_trace(trace), []
 
-    def run() -> None:
-        runs.append(run_load(load, load.nodes, config_of_policy(GPU), policy=GPU, count=0))
+    def run(policy: str = GPU) -> None:
+        runs.append(run_load(load, load.nodes, config_of_policy(policy), policy=policy, count=0))
 
     cost = 1 / median_ratio(run, lambda: waits_of(trace), runs=1)
+    baseline = 1 / median_ratio(lambda: run(KUBE_SCHEDULER), run, runs=1)
     return [
         Row("P80", f"a run of {trace.name}, policy gpu", "the plain model", cost, THE_COST),
         Row("P81", f"attempts in a run of {trace.name}", "", runs[0].attempts / runs[0].jobs, " a job"),
+        Row("P89", f"a run of {trace.name}, policy kube-scheduler", "policy gpu", baseline, THE_COST),
     ]
 
 

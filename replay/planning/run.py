@@ -24,11 +24,12 @@ from ganger.replay.planning.load import Job, Load, Node, Pods, Template
 from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
 from ganger.replay.planning.queues.admissions import Admissions, was_admitted
 from ganger.replay.planning.queues.jobs import without_loose_gangs
+from ganger.replay.planning.repeated_refusals import SkippingWorker
 from ganger.replay.planning.unlogged import UnloggedCluster
 from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
 from ganger.replay.simulating.simulate import await_arrival
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.loop import Worker, earliest
+from ganger.worker.loop import earliest
 
 _encode: Final = msgspec.json.Encoder().encode
 
@@ -102,6 +103,8 @@ def run_load(
         wait_seconds=wait_seconds(list(running.waits.values())),
         groups=groups_of(load, {number: wait for number, (wait, _) in running.waits.items()}, by),
         attempts=running.attempts,
+        wait_seconds=wait_seconds(running.waits),
+        attempts=running.attempts + running.worker.skipped,
         preemptions=running.preemptions,
         pod_waits=running.owed.waits([job.name for job in load.jobs]),
     )
@@ -126,7 +129,7 @@ class _Running:
         self._active: dict[int, _Active] = {}
         self._clock = VirtualClock(load.begin_us)
         self.cluster = cluster = UnloggedCluster(self._clock)
-        self._worker = Worker(cluster, pod_gc=False)
+        self.worker = SkippingWorker(cluster, pod_gc=False)
         self._pods: dict[str, tuple[_Active, Pods]] = {}
         self._on_nodes: dict[str, int] = {}
         """The GPUs of each Pod that has a node and has not ended."""
@@ -149,7 +152,7 @@ class _Running:
 
     def advance(self, until: int | None) -> None:
         """Do all that is due up to `until`; with None, until nothing more would happen."""
-        worker, clock = self._worker, self._clock
+        worker, clock = self.worker, self._clock
         while True:
             if (due := self._admissions.next_due()) is not None and due <= clock.now():
                 self._follow_kueue()
@@ -180,7 +183,7 @@ class _Running:
             self._create(active)
 
     def _follow_kueue(self) -> None:
-        self._worker.let_nodes_act()  # a job that ends now is no victim
+        self.worker.let_nodes_act()  # a job that ends now is no victim
         self._append_next()
         for number, admitted in self._admissions.act(self._clock.now()):
             active = self._active[number]
