@@ -1,6 +1,9 @@
 """`ganger plan`."""
 
+from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from fractions import Fraction
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -10,6 +13,7 @@ from ganger.cli import options
 from ganger.cli.console import note, print_json, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import AgeOrMoment, moment_of
+from ganger.cli.plan_options import Factor, NodeText
 from ganger.cli.policies import config_in_file, config_of_policy
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.durations import nanoseconds_in
@@ -58,6 +62,7 @@ class _GoalText(click.ParamType):
     metavar="N",
     help="Run with so many nodes; can be repeated.",
 )
+@click.option("--node", type=NodeText(), help="The kind of node, for a load that has none.")
 @click.option("--like", metavar="NODE", help="Vary the nodes that are like this one; all others stay.")
 @click.option(
     "--goal", type=_GoalText(), help="Search the nodes that keep a wait within a time: p95=1h, mean or max."
@@ -67,7 +72,11 @@ class _GoalText(click.ParamType):
 )
 @click.option("--until", type=AgeOrMoment(), help="Take the store's jobs up to this position, time or age.")
 @click.option(
-    "--speedup", type=options.WholeNumber(1), default=1, metavar="N", help="Let jobs arrive N times as fast."
+    "--speedup",
+    type=Factor(),
+    default="1",
+    metavar="N",
+    help="Let jobs arrive N times as fast: 4, 1.3 or 0.5.",
 )
 @click.option(
     "--workers",
@@ -92,11 +101,12 @@ def command(
     queues: tuple[str, ...],
     by: str | None,
     nodes: tuple[int, ...],
+    node: dict[str, str] | None,
     like: str | None,
     goal: "Goal | None",
     since: str | None,
     until: str | None,
-    speedup: int,
+    speedup: Fraction,
     workers: int | None,
     dask: str | None,
     chart: Path | None,
@@ -104,20 +114,23 @@ def command(
 ) -> None:
     """Run a load again, with other nodes, other queues or another policy.
 
-    The load is that of the store, or of TRACE, a folder with nodes.csv and jobs.csv. Nothing is written to
-    the store. Ctrl-C prints the runs that have ended.
+    The load is that of the store, or of TRACE, a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
+    output of `sacct -P`, or a saved cluster. Nothing is written to the store.
+    Ctrl-C prints the runs that have ended.
     """
     from ganger.cli.text.plan import plan_lines
     from ganger.replay.planning.executors import dask_cluster, processes
     from ganger.replay.planning.load import without_misfits
-    from ganger.replay.planning.node_pool import pool_like
+    from ganger.replay.planning.node_pool import pool_like, what_nodes_counts
     from ganger.replay.planning.plan import Planner, RunName
 
     _refuse_together({"TRACE": trace}, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
     _check_folder_of(chart)
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
-    load, own = _load(settings, trace, since, until)
+    load, own = _load(
+        settings, trace, since, until, partial(_with_nodes, node=node, is_counted=bool(nodes or goal))
+    )
     load = without_misfits(load).sped_up(speedup)
     pool = pool_like(load, like) if nodes or goal or like else tuple(range(len(load.nodes)))
     # The run with the nodes and the policy of the store shows the error of the model.
@@ -141,6 +154,8 @@ def command(
     else:
         shown, is_as_it_was = nodes or (len(pool),), same is not None and speedup == 1
         print("\n".join(plan_lines(plan, goal, baseline, shown, by=by, is_as_it_was=is_as_it_was)))
+        if sentence := what_nodes_counts(load, pool):
+            print(sentence)
     if chart is not None and plan.runs:
         from ganger.api.pages.plan_chart import plan_chart
 
@@ -191,18 +206,39 @@ def _name_of(config: "SchedulerConfigured") -> str:
     return config.policy if config == config_of_policy(config.policy) else f"{config.policy}, as configured"
 
 
+def _with_nodes(load: "Load", node: dict[str, str] | None, *, is_counted: bool) -> "Load":
+    from ganger.replay.planning.node_pool import with_nodes_like
+
+    if load.nodes and node is not None:
+        raise CannotDo("--node is for a load without nodes, but this load has some: vary them with --nodes")
+    if load.nodes or not load.jobs:
+        return load
+    if node is None or not is_counted:
+        lacking = ["--node gpu=8,cpu=96,memory=1Ti"] if node is None else []
+        lacking += [] if is_counted else ["either --nodes N or --goal p95=1h"]
+        raise CannotDo(f"the load has no nodes: add {' and '.join(lacking)}")
+    return with_nodes_like(load, node)
+
+
 def _load(
-    settings: Settings, trace: Path | None, since: str | None, until: str | None
+    settings: Settings,
+    trace: Path | None,
+    since: str | None,
+    until: str | None,
+    with_nodes: "Callable[[Load], Load]",
 ) -> "tuple[Load, SchedulerConfigured | None]":
     """The load; for that of a store also the configuration by which it was scheduled."""
     from ganger.cli.open_cluster import open_for_reading
-    from ganger.replay.planning.load import load_of_trace
+    from ganger.replay.planning.file_load import load_of_file
     from ganger.replay.planning.recorded_load import config_of_store, load_of_store
-    from ganger.replay.simulating.traces import read_trace
     from ganger.store.errors import StoreMissing
 
     if trace is not None:
-        return load_of_trace(read_trace(trace)), None
+        load, notes = load_of_file(trace)
+        load = with_nodes(load)
+        for each in notes:
+            note(each)
+        return load, None
     with ExitStack() as stack:
         try:
             cluster = stack.enter_context(open_for_reading(settings))
@@ -215,4 +251,4 @@ def _load(
         )
         if first is not None and last is not None and last < first:
             raise CannotDo("--until must be after --since")
-        return load_of_store(cluster, first, last), config_of_store(cluster.state)
+        return with_nodes(load_of_store(cluster, first, last)), config_of_store(cluster.state)
