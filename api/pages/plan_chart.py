@@ -76,13 +76,13 @@ def plan_chart(plan: Plan, goal: Goal | None) -> str:
     series: dict[tuple[str, str | None], list[Run]] = {}
     for run in plan.runs:
         series.setdefault((run.policy, run.queues), []).append(run)
-    answers = {each.policy: each.nodes for each in plan.enough}
+    answers = {(each.policy, each.queues): each.nodes for each in plan.enough}
     has_queues = any(run.queues for run in plan.runs)
     lines = [
         Line(
             f"{policy}, queues: {queues or 'none'}" if has_queues else policy,
             runs,
-            answers.get(policy),
+            answers.get((policy, queues)),
         )
         for (policy, queues), runs in series.items()
     ]

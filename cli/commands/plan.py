@@ -16,14 +16,14 @@ from ganger.cli.moments import AgeOrMoment, moment_of
 from ganger.cli.plan_options import Factor, NodeText
 from ganger.cli.policies import config_in_file, config_of_policy
 from ganger.cli.settings import Settings, pass_settings
-from ganger.domain.kube.durations import nanoseconds_in
+from ganger.domain.kube.durations import WITH_DAYS, nanoseconds_in
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
     from ganger.replay.planning.goal import Goal
     from ganger.replay.planning.load import Load
-    from ganger.replay.planning.plan import RunName
+    from ganger.replay.planning.plan import Plan, RunName
 
 
 class _GoalText(click.ParamType):
@@ -33,7 +33,7 @@ class _GoalText(click.ParamType):
         from ganger.replay.planning.goal import FIGURES, Goal
 
         figure, _, length = value.partition("=")
-        nanos = nanoseconds_in(length)
+        nanos = nanoseconds_in(length, WITH_DAYS)
         if figure not in FIGURES or nanos is None or nanos < 0:
             self.fail(f"{value!r} must be mean, p95 or max with a duration, such as p95=1h", param, ctx)
         return Goal(figure, nanos / 1e9)
@@ -121,12 +121,14 @@ def command(
     from ganger.cli.text.plan import plan_lines
     from ganger.replay.planning.executors import dask_cluster, processes
     from ganger.replay.planning.load import without_misfits
+    from ganger.replay.planning.memory import within_free_memory
     from ganger.replay.planning.node_pool import pool_like, what_nodes_counts
     from ganger.replay.planning.plan import Planner, RunName
 
     _refuse_together({"TRACE": trace}, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
     _check_folder_of(chart)
+    click.get_current_context().with_resource(within_free_memory())
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, own = _load(
         settings, trace, since, until, partial(_with_nodes, node=node, is_counted=bool(nodes or goal))
@@ -153,17 +155,20 @@ def command(
         print_json(plan.as_json(with_groups=by is not None))
     else:
         shown, is_as_it_was = nodes or (len(pool),), same is not None and speedup == 1
-        print("\n".join(plan_lines(plan, goal, baseline, shown, by=by, is_as_it_was=is_as_it_was)))
-        if sentence := what_nodes_counts(load, pool):
-            print(sentence)
+        lines = plan_lines(plan, goal, baseline, shown, by=by, is_as_it_was=is_as_it_was)
+        print("\n".join([*lines, counted] if (counted := what_nodes_counts(load, pool)) else lines))
     if chart is not None and plan.runs:
-        from ganger.api.pages.plan_chart import plan_chart
-
-        chart.write_text(plan_chart(plan, goal), encoding="utf-8")
+        _draw(plan, goal, chart)
     if not is_complete:
         raise KeyboardInterrupt
     if any(each.nodes is None for each in plan.enough):
         click.get_current_context().exit(1)
+
+
+def _draw(plan: "Plan", goal: "Goal | None", chart: Path) -> None:
+    from ganger.api.pages.plan_chart import plan_chart
+
+    chart.write_text(plan_chart(plan, goal), encoding="utf-8")
 
 
 def _refuse_together(one: dict[str, object], others: dict[str, object]) -> None:

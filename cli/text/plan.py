@@ -1,6 +1,7 @@
 """A plan as text: a row for each run, and the sentences that sum them up."""
 
 from collections.abc import Collection, Iterator, Sequence
+from math import inf
 from typing import Final
 
 from ganger.cli.console import align
@@ -51,6 +52,7 @@ def plan_lines(
     ]
     if first is not None and goal is None and (has_queues or by):
         lines += change_lines(first, runs, by or "queue")
+    lines += _without_nodes(runs, goal)
     if plan.recorded is not None and same is not None:
         lines.append(_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
@@ -59,6 +61,20 @@ def plan_lines(
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
     return lines
+
+
+def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
+    """What the waits in the table do not show, for the last run that has it."""
+    longest = goal.seconds if goal is not None and goal.figure == "max" else inf
+    found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
+    for run in found[-1:]:
+        pods, where = run.pod_waits, f"Under {run.policy} with {so_many(run.nodes, 'node')}"
+        where += f" and {queues_of(run.queues)}" if run.queues else ""
+        if pods.stranded:
+            jobs = so_many(pods.stranded, "job")
+            yield f"{where}, Pods of {jobs} that had started are left without a node, such as {pods.job}."
+        else:
+            yield f"{where}, a Pod of {pods.job} waits {length(pods.max)} for a node after the job's start."
 
 
 def _table(
@@ -119,7 +135,9 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
         return "The plan was interrupted. These are the runs that had ended."
     if goal is not None:
         within = go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
-        found = "; ".join(f"under {under(each)}, {_enough(each.nodes)}" for each in plan.enough)
+        found = "; ".join(
+            f"under {under(each)}, {_enough(each.nodes, plan.runs[-1].nodes)}" for each in plan.enough
+        )
         return f"For a {goal.figure} wait within {within}: {found}."
     ranked = sorted(
         plan.runs,
@@ -132,9 +150,9 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
     return f"{said}; under {under(worst)} with {worst.nodes}, {_outcome(worst)}."
 
 
-def _enough(nodes: int | None) -> str:
+def _enough(nodes: int | None, most: int) -> str:
     if nodes is None:
-        return "no number of nodes is enough"
+        return f"no number of nodes is enough (up to {most} were tried)"
     fewer = f" and {nodes - 1} {number_of(nodes - 1, 'is', 'are')} not" if nodes else ""
     return f"{so_many(nodes, 'node')} {number_of(nodes, 'is', 'are')} enough{fewer}"
 

@@ -14,6 +14,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.replay.planning.goal import Goal, enough, next_to_try
 from ganger.replay.planning.load import CannotPlan, Load
+from ganger.replay.planning.memory import refuse_too_large
 from ganger.replay.planning.node_pool import nodes_of
 from ganger.replay.planning.queues.limits import not_modelled
 from ganger.replay.planning.run import Run, run_load
@@ -167,6 +168,7 @@ def _run(
         raise CannotPlan(f"a Dask worker has {SCHEDULER}, but this is {version}")
     gc.set_threshold(50_000)
     load = msgspec.msgpack.decode(zstandard.decompress(packed), type=Load)
+    refuse_too_large(load, len(load.nodes) - len(pool) + name.nodes)
     run = run_load(
         load, nodes_of(load, pool, name.nodes), config, policy=name.policy, count=name.nodes, by=by
     )

@@ -102,8 +102,6 @@ def run_load(
         gpu_use=gpu_use,
         wait_seconds=wait_seconds(list(running.waits.values())),
         groups=groups_of(load, {number: wait for number, (wait, _) in running.waits.items()}, by),
-        attempts=running.attempts,
-        wait_seconds=wait_seconds(running.waits),
         attempts=running.attempts + running.worker.skipped,
         preemptions=running.preemptions,
         pod_waits=running.owed.waits([job.name for job in load.jobs]),
@@ -290,7 +288,7 @@ class _Running:
         if node not in self._chosen:
             return node in nodes
         free, requests = nodes.free(node), read_template(template.spec).shape.requests
-        return all(amount <= free.get(name, 0) for name, amount in requests)
+        return all(int(amount) <= free.get(name, 0) for name, amount in requests)
 
     def _observe(self, state: State, events: Sequence[ev.Event]) -> None:
         for event in events:

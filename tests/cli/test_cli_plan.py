@@ -78,7 +78,10 @@ def test_a_goal_that_no_number_of_nodes_meets(ganger, folder):
     (folder / "jobs.csv").write_text(jobs)
     result = ganger("plan", ".", "--policy", "gpu", "--like", "plain", "--goal", "max=1s")
     assert result.code == 1
-    assert "For a max wait within 1s: under gpu, no number of nodes is enough." in result.out
+    assert (
+        "For a max wait within 1s: under gpu, no number of nodes is enough (up to 3 were tried)."
+        in result.out
+    )
 
 
 @pytest.mark.parametrize(
@@ -182,3 +185,34 @@ def test_a_log_of_slurm_tells_how_many_nodes_are_enough(ganger, folder):
     answer = ganger.out(*words, "--node", "gpu=8")
     assert answer.splitlines()[1].startswith("as it was")
     assert "2 nodes are enough and 1 is not" in answer
+
+
+def apply(ganger, folder, *items):
+    (folder / "objects.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+    ganger.out("apply", "-f", "objects.json")
+    assert ganger("run", "--until-settled", "--virtual-time").code == 0
+
+
+@pytest.mark.parametrize(("goal", "services"), [("max=1d", 1), ("mean=1m", 4)])
+def test_a_job_in_place_that_finds_no_node_misses_the_goal(ganger, folder, goal, services):
+    nodes = (node(f"n{each}", gpu=8) for each in range(6))
+    apply(ganger, folder, *nodes, *(pod(f"s{each}", gpu=8, node=f"n{each}") for each in range(services)))
+    apply(ganger, folder, pod("job", gpu=1, annotations={"ganger.dev/run-seconds": "600"}))
+    answer = ganger.out("plan", "--policy", "gpu", "--workers", "1", "--goal", goal)
+    assert f"under gpu, {services + 1} nodes are enough" in answer
+
+
+def test_a_victim_that_never_runs_again_misses_the_goal(ganger, folder):
+    high = {"apiVersion": "scheduling.k8s.io/v1", "kind": "PriorityClass", "metadata": {"name": "high"}}
+    apply(ganger, folder, {**high, "value": 9}, node("n0", gpu=8), node("n1", gpu=8), pod("low", gpu=8))
+    apply(ganger, folder, pod("urgent", gpu=8, priorityClassName="high"))
+    answer = ganger.out("plan", "--policy", "gpu", "--workers", "1", "--goal", "p95=1h")
+    assert "under gpu, 2 nodes are enough and 1 is not" in answer
+    assert "with 1 node, Pods of 1 job that had started are left without a node" in answer
+
+
+def test_a_load_that_is_too_large_for_the_memory_is_refused(ganger, folder, monkeypatch):
+    monkeypatch.setattr("ganger.replay.planning.memory._POD_BYTES", 2**50)
+    (folder / "jobs.csv").write_text("job,submit_s,duration_s,gpu\na,0,9,1\n")
+    error = ganger.error("plan", "jobs.csv", "--node", "gpu=8", "--nodes", "1", "--workers", "1")
+    assert "a run with 1 nodes and 1 Pods at once needs at least" in error
