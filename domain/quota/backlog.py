@@ -7,11 +7,13 @@ aside and woken together. Most that are woken ask for more than the queue can ge
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from heapq import heappop, heappush
+from itertools import pairwise
 
 import msgspec
 
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaNode
 from ganger.domain.quota.order import Place, place_of
+from ganger.domain.quota.shares import NO_SHARE, DominantShare, FairShares
 from ganger.domain.quota.tree import QuotaTree
 
 
@@ -29,6 +31,7 @@ class QueueBacklog:
 
     def __init__(self, tree: QuotaTree, queue: ClusterQueue) -> None:
         self.queue, self._tree = queue, tree
+        self._shares = FairShares(tree)
         self._all: dict[bytes, _Alike] = {}
         self._awake: dict[bytes, _Alike] = {}
         self._head, self._is_head_kept = b"", False
@@ -51,12 +54,15 @@ class QueueBacklog:
     def head(self, lowest_priority: int) -> KueueWorkload | None:
         """The Workload that bids next. No holder of quota has a priority below `lowest_priority`."""
         if self._awake and not self._is_strict:  # a strict head blocks quota even if it fails
-            reach = self._reach()
+            reach, rivals = self._reach(), self._rivals()
             self._awake = {
                 key: alike
                 for key, alike in self._awake.items()
-                if all(amount <= reach.get(name, 0) for name, amount in alike.asks)
-                or self._may_displace(alike.priority > lowest_priority)
+                if all(
+                    amount <= reach.get(name, 0)
+                    or self._may_displace(name, amount, alike.priority > lowest_priority, rivals)
+                    for name, amount in alike.asks
+                )
             }
         if not self._awake:
             return None
@@ -90,10 +96,34 @@ class QueueBacklog:
             reach[pair.resource] = max(reach.get(pair.resource, 0), tree.free(node, pair), unused)
         return reach
 
-    def _may_displace(self, outranks_some: bool) -> bool:
-        """Whether a policy may let a Workload preempt for more than `_reach`."""
-        queue = self.queue
-        among = queue.reclaim_within_cohort if self._tree.objects.fair_sharing else queue.borrow_within_cohort
-        if outranks_some:
-            return among != "Never" or queue.within_cluster_queue != "Never"
-        return among == "Any" or queue.within_cluster_queue == "LowerOrNewerEqualPriority"
+    def _rivals(self) -> dict[QuotaNode, DominantShare]:
+        """With fair sharing: for the queue and each cohort above it, the highest share of a sibling."""
+        tree = self._tree
+        if not tree.objects.fair_sharing or self.queue.reclaim_within_cohort == "Never":
+            return {}
+        return {
+            ours: max((self._shares.of(one) for one in tree.children(parent) if one != ours), default=NO_SHARE)
+            for ours, parent in pairwise(tree.path(self.queue.node))
+        }
+
+    def _may_displace(
+        self, resource: str, amount: int, outranks_some: bool, rivals: dict[QuotaNode, DominantShare]
+    ) -> bool:
+        """Whether a Workload may preempt for an `amount` beyond `_reach`, which it would have to borrow."""
+
+        def allows(policy: str) -> bool:
+            return policy != "Never" if outranks_some else policy in ("Any", "LowerOrNewerEqualPriority")
+
+        queue, tree = self.queue, self._tree
+        if allows(queue.within_cluster_queue):
+            return True
+        if not tree.objects.fair_sharing:
+            return allows(queue.borrow_within_cohort)
+        # A borrower takes victims only from a branch whose share is at least its own with the request.
+        for pair in queue.quotas if allows(queue.reclaim_within_cohort) else ():
+            more = {pair: amount}
+            for ours, highest in rivals.items() if pair.resource == resource else ():
+                if self._shares.of(ours, more) <= highest:
+                    return True
+                more = tree.beyond_kept(ours, more)
+        return False

@@ -7,6 +7,9 @@ from hypothesis import strategies as st
 from msgspec import structs
 
 from ganger.domain.quota.admission import admit
+from ganger.domain.quota.backlog import QueueBacklog
+from ganger.domain.quota.bids import bid_of
+from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import Cohort, PairQuota
 from ganger.domain.quota.settle import settle
 from ganger.domain.quota.tree import QuotaTree
@@ -129,3 +132,18 @@ def test_a_tree_that_is_passed_in_stays_as_it_is(drawn):
     tree = QuotaTree(whole)
     assert settle(whole, tree=tree) == settle(whole)
     assert [admit(whole, one, tree=tree) for one in drawn[1]] == [admit(whole, one) for one in drawn[1]]
+
+
+@given(trees())
+def test_a_backlog_passes_over_no_workload_whose_bid_succeeds(drawn):
+    before, new = drawn
+    draft = QuotaDraft(QuotaTree(before), None)
+    lowest = min((one.priority for one in before.workloads.values()), default=0)
+    for workload in new:
+        whole = structs.replace(
+            workload, pod_sets=tuple(structs.replace(one, min_count=None) for one in workload.pod_sets)
+        )
+        for one in before.cluster_queues.values():
+            backlog = QueueBacklog(draft.tree, one)
+            backlog.add(whole)
+            assert backlog.head(lowest) is whole or not bid_of(draft, whole, one).succeeds
