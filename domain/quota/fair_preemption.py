@@ -85,13 +85,16 @@ class _FairSearch:
             if share > self._share(theirs):  # A share only falls when a victim goes, so none would pass.
                 again.setdefault(queue, deque()).extend(line)
                 line.clear()
+            too_large: list[Mapping[Pair, int]] = []  # Holders with the same usage get the same verdict.
             while line:
                 holder = line.popleft()
-                with self._tree.without([holder.workload]):
-                    passed = share <= self._draft.shares.of(theirs)
-                if passed:
-                    yield holder, "InCohortFairSharing"
-                    break
+                if holder.usage not in too_large:
+                    with self._tree.without([holder.workload]):
+                        passed = share <= self._draft.shares.of(theirs)
+                    if passed:
+                        yield holder, "InCohortFairSharing"
+                        break
+                    too_large.append(holder.usage)
                 again.setdefault(queue, deque()).append(holder)
         for queue in self._richest(again):
             ours, theirs = self._rivals(queue)
