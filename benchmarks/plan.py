@@ -5,16 +5,21 @@ import json
 import shutil
 import tempfile
 import time
+from collections import Counter
+from functools import partial
 from itertools import chain
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
 from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
-from ganger.replay.planning.load import load_of_trace
+from ganger.replay.planning.load import QueueChange, Workload, load_of_trace
 from ganger.replay.planning.run import run_load
+from ganger.replay.simulating.trace_jobs import QUEUE
 from ganger.replay.simulating.traces import Trace
 from reference.gpu_policy import made_up_trace, waits_of
 
@@ -25,7 +30,7 @@ def measure() -> list[Row]:
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         return [
-            *(row for trace in traces(folder) for row in _one_run(trace)),
+            *(row for trace in traces(folder) for row in (*_one_run(trace), *_with_queues(trace))),
             *_ten_times(folder),
             _two_workers(folder),
         ]
@@ -44,6 +49,29 @@ def _one_run(trace: Trace) -> list[Row]:
         Row("P81", f"attempts in a run of {trace.name}", "", runs[0].attempts / runs[0].jobs, " a job"),
         Row("P89", f"a run of {trace.name}, policy kube-scheduler", "policy gpu", baseline, THE_COST),
     ]
+
+
+def _with_queues(trace: Trace) -> list[Row]:
+    """Each team is a ClusterQueue with the GPUs of its nodes as quota. No row if the nodes have no teams."""
+    gpu, quotas = "nvidia.com/gpu", Counter[str]()
+    for node in trace.nodes:
+        if team := node["metadata"]["labels"].get(QUEUE):
+            quotas[team] += int(node["status"]["allocatable"].get(gpu, 0))
+    if not quotas:
+        return []
+    changes = [QueueChange(0, "ResourceFlavor", "any", b'{"metadata": {"name": "any"}}')]
+    for team, quota in quotas.items():
+        flavor = {"name": "any", "resources": [{"name": gpu, "nominalQuota": quota}]}
+        spec = {"cohortName": "all", "resourceGroups": [{"coveredResources": [gpu], "flavors": [flavor]}]}
+        manifest = json.dumps({"metadata": {"name": team}, "spec": spec})
+        changes.append(QueueChange(0, "ClusterQueue", team, manifest.encode()))
+    plain = load_of_trace(trace)
+    jobs = tuple(replace(job, workload=Workload()) for job in plain.jobs)
+    queued = replace(plain, queues=tuple(changes), jobs=jobs)
+    run = partial(run_load, nodes=plain.nodes, config=config_of_policy(GPU), policy=GPU, count=0)
+    cost = 1 / median_ratio(lambda: run(queued), lambda: run(plain), runs=1)
+    what = f"{trace.name} with its {len(quotas)} teams as ClusterQueues of one cohort"
+    return [Row("P93", what, "without queues", cost, THE_COST)]
 
 
 def _ten_times(folder: Path) -> list[Row]:

@@ -102,7 +102,9 @@ class QueueBacklog:
         if not tree.objects.fair_sharing or self.queue.reclaim_within_cohort == "Never":
             return {}
         return {
-            ours: max((self._shares.of(one) for one in tree.children(parent) if one != ours), default=NO_SHARE)
+            ours: max(
+                (self._shares.of(one) for one in tree.children(parent) if one != ours), default=NO_SHARE
+            )
             for ours, parent in pairwise(tree.path(self.queue.node))
         }
 
