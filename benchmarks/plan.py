@@ -63,7 +63,7 @@ def _with_queues(trace: Trace) -> list[Row]:
     for team, quota in quotas.items():
         flavor = {"name": "any", "resources": [{"name": gpu, "nominalQuota": quota}]}
         spec = {"cohortName": "all", "resourceGroups": [{"coveredResources": [gpu], "flavors": [flavor]}]}
-        manifest = json.dumps({"metadata": {"name": team}, "spec": spec})
+        manifest = json.dumps({"metadata": {"name": team}, "spec": {"namespaceSelector": {}, **spec}})
         changes.append(QueueChange(0, "ClusterQueue", team, manifest.encode()))
     plain = load_of_trace(trace)
     jobs = tuple(replace(job, workload=Workload()) for job in plain.jobs)

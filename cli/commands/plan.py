@@ -182,7 +182,8 @@ def _compared(
 ) -> "tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]":
     """The load with each set of queues, the baseline, and the pairs of policy and queues that were asked for.
 
-    The baseline has the store's policy, called `same`, and its queues. For a trace it is the first pair.
+    The baseline has the store's policy, called `same`, and its queues. Without a store it has the first
+    policy, and the load's own queues if it has any, else the first set.
     """
     from ganger.replay.planning.plan import RunName
     from ganger.replay.planning.queues.sets import own_queues, queue_sets
@@ -190,7 +191,7 @@ def _compared(
     own = own_queues(load)
     loads = queue_sets(load, queues or (own or "none",), note)
     series = [(policy, name) for policy in policies for name in loads]
-    baseline = RunName(*series[0], nodes) if same is None else RunName(same, own, nodes)
+    baseline = RunName(same or policies[0], own, nodes) if same or own else RunName(*series[0], nodes)
     if baseline.queues not in loads:
         loads = queue_sets(load, (own or "none",), note) | loads
     return loads, baseline, series

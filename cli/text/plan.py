@@ -52,6 +52,8 @@ def plan_lines(
     ]
     if first is not None and goal is None and (has_queues or by):
         lines += change_lines(first, runs, by or "queue")
+    if any(each.nodes is None and each.queues for each in plan.enough):
+        lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
     lines += _without_nodes(runs, goal)
     if plan.recorded is not None and same is not None:
         lines.append(_error(plan.recorded, same, by))

@@ -27,6 +27,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 
 _MISSING: Final = "jobs that were deleted before the cluster was saved"
+_EARLIER_QUEUES: Final = "changes of the queues before the cluster was saved"
 _WITHOUT_PODS: Final = "the wait for nodes of a Job whose Pods are gone: it is part of its run time"
 
 
@@ -53,6 +54,7 @@ def load_of_saved(path: Path) -> Load:
         life.leaves_us = life.ended_us or LATEST
     load = reading.load(history.begin)
     limits = (*load.limits, _MISSING, *([_WITHOUT_PODS] if history.made else []))
+    limits += (_EARLIER_QUEUES,) if load.queues else ()
     left_out = {
         **load.left_out,
         **({f"cannot be read, such as {unread[0].key}": len(unread)} if unread else {}),

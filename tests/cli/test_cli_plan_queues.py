@@ -59,7 +59,9 @@ def test_the_summary_says_who_gains(ganger):
 
 def test_a_goal_must_hold_for_each_group(ganger):
     assert ganger(*PLAN, "--goal", "mean=25m").code == 0
-    assert ganger(*PLAN, "--goal", "mean=25m", "--by", "queue").code == 1
+    missed = ganger(*PLAN, "--goal", "mean=25m", "--by", "queue")
+    assert missed.code == 1
+    assert "More nodes give a queue no more quota. Try other quotas with --queues." in missed.out
 
 
 @pytest.mark.parametrize(
@@ -70,6 +72,7 @@ def test_a_goal_must_hold_for_each_group(ganger):
         ("kind: ClusterQueue", "kind: Pod", 6, 'kind: Unsupported value: "Pod"'),
         ("- name: any", "- name: h100", 14, 'Not found: "h100"'),
         ("Quota: 8", "Quota: 4", 5, "the job a and 1 more can never be admitted"),
+        ("  namespaceSelector: {}\n", "", 5, "the namespaceSelector of ClusterQueue vision does not select"),
         ("vision", "vison", 1, "ClusterQueue vision does not exist"),
     ],
 )

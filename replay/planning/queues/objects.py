@@ -56,6 +56,8 @@ def route(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQueue | None
     if workload.namespace == NO_NAMESPACE:
         queue = objects.cluster_queues.get(workload.queue)
         stops = [] if queue else [QueueStop("missing", "ClusterQueue", workload.queue)]
+        if queue and queue.namespace_selector is None:  # it selects no namespace, whichever the job has
+            stops.append(QueueStop("namespaceNotSelected", "ClusterQueue", queue.name))
     else:
         queue, stops = queue_of(objects, workload), list(route_stops(objects, workload))
     stops += queue_stops(tree, queue) if queue else ()

@@ -32,6 +32,7 @@ def change(kind, name, at=0, **spec):
 def queue(name, gpus, cohort="all", *, flavors=("any",), limits=None, **spec):
     quota = [{"name": GPU, "nominalQuota": gpus, **(limits or {})}]
     groups = [{"coveredResources": [GPU], "flavors": [{"name": f, "resources": quota} for f in flavors]}]
+    spec.setdefault("namespaceSelector", {})
     return change("ClusterQueue", name, cohortName=cohort, resourceGroups=groups, **spec)
 
 
@@ -148,7 +149,9 @@ def test_each_delay_counts():
 
 
 def test_what_is_not_modelled_and_who_is_never_admitted():
-    queues = [queue("a", 8, admissionChecks=["x"]), queue("b", 1, stopPolicy="Hold"), queue("late", 1, at=50)]
+    other = {"matchLabels": {"kubernetes.io/metadata.name": "other"}}
+    first = queue("a", 8, admissionChecks=["x"], namespaceSelector=other)
+    queues = [first, queue("b", 1, stopPolicy="Hold"), queue("late", 1, at=50)]
     jobs = [job("a", 8), job("a", 8, pods=2), job("b", 1), job("c", 1), job("late", 1), job("a", 1)]
     load = load_of([*queues, change("LocalQueue", "main", clusterQueue="a")], jobs)
     load = replace(load, jobs=(*load.jobs[:-1], replace(load.jobs[-1], workload=Workload("main"))))
