@@ -130,9 +130,7 @@ def command(
     _check_folder_of(chart)
     click.get_current_context().with_resource(within_free_memory())
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
-    load, own = _load(
-        settings, trace, since, until, partial(_with_nodes, node=node, is_counted=bool(nodes or goal))
-    )
+    load, own = _load(settings, trace, since, until, partial(_with_nodes, node=node, nodes=nodes, goal=goal))
     load = without_misfits(load).sped_up(speedup)
     pool = pool_like(load, like) if nodes or goal or like else tuple(range(len(load.nodes)))
     # The run with the nodes and the policy of the store shows the error of the model.
@@ -212,18 +210,20 @@ def _name_of(config: "SchedulerConfigured") -> str:
     return config.policy if config == config_of_policy(config.policy) else f"{config.policy}, as configured"
 
 
-def _with_nodes(load: "Load", node: dict[str, str] | None, *, is_counted: bool) -> "Load":
+def _with_nodes(
+    load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "Goal | None"
+) -> "Load":
     from ganger.replay.planning.node_pool import with_nodes_like
 
     if load.nodes and node is not None:
         raise CannotDo("--node is for a load without nodes, but this load has some: vary them with --nodes")
     if load.nodes or not load.jobs:
         return load
-    if node is None or not is_counted:
+    if node is None or not (nodes or goal):
         lacking = ["--node gpu=8,cpu=96,memory=1Ti"] if node is None else []
-        lacking += [] if is_counted else ["either --nodes N or --goal p95=1h"]
+        lacking += [] if nodes or goal else ["either --nodes N or --goal p95=1h"]
         raise CannotDo(f"the load has no nodes: add {' and '.join(lacking)}")
-    return with_nodes_like(load, node)
+    return with_nodes_like(load, node, None if goal else max(nodes))
 
 
 def _load(

@@ -24,10 +24,11 @@ _MODELS: Final = (GPU_MODEL, "nvidia.com/gpu.product", "cloud.google.com/gke-acc
 _SHOWN: Final = 3
 
 
-def with_nodes_like(load: Load, has: Mapping[str, str]) -> Load:
+def with_nodes_like(load: Load, has: Mapping[str, str], most: int | None = None) -> Load:
     """`load`, which has no nodes, with nodes that each `has` these quantities; others set no limit.
 
     Their number is the first guess of a search: what the busiest time needs if no job waits.
+    It is cut to the `most` that any run will have.
     """
     requests = {
         number: {name: int(amount) for name, amount in shape.requests}
@@ -44,7 +45,7 @@ def with_nodes_like(load: Load, has: Mapping[str, str]) -> Load:
         peak = max(accumulate(changes[at] for at in sorted(changes)), default=0)
         count = max(count, -(-peak // max(of_node, 1)))
     allocatable = {**without_limits(requests.values()), **has}
-    names = (f"node-{number:05}" for number in range(count))
+    names = (f"node-{number:05}" for number in range(count if most is None else min(count, max(most, 1))))
     return replace(
         load, nodes=tuple(Node(name, canonical(node_manifest(name, allocatable, {}))) for name in names)
     )

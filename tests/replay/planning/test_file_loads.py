@@ -66,6 +66,7 @@ def test_one_file_gets_nodes_for_its_busiest_time(tmp_path):
     first = load.jobs[0]
     assert (first.queue, first.workload, first.waited_us) == ("red", Workload(priority=5), 3 * SECOND)
     assert (load.is_recorded, load.nodes, len(with_nodes_like(load, {GPU: "8"}).nodes)) == (True, (), 2)
+    assert [len(with_nodes_like(load, {GPU: "8"}, most).nodes) for most in (0, 1, 3)] == [1, 1, 2]
     for factor, seconds in (("1.3", 20), ("0.5", 52)):
         assert load.sped_up(Fraction(factor)).jobs[2].submitted_us == load.begin_us + seconds * SECOND
 
