@@ -237,10 +237,11 @@ def load_of_trace(trace: Trace) -> Load:
             continue
         run_us, pods = int(min(job.duration_s, job.limit_s or job.duration_s) * SECOND), []
         place = job.namespace, job.queue, job.gpu_models
+        groups: tuple[Group, ...] = ()
         for count, requests in job.pod_sets:
             like = (job.is_gang and job.min_count, job.limit_s, job.priority, place, *requests.items())
             if like not in known:
-                groups: tuple[Group, ...] = (Group(templates.of(job.group())),) if job.is_gang else ()
+                groups = (Group(templates.of(job.group())),) if job.is_gang else ()
                 known[like] = templates.of(job.pod(job.name, requests), without=("schedulingGroup",)), groups
             template, groups = known[like]
             pods.append(Pods(template, count, run_us, 0 if groups else None, is_measured=is_measured))
