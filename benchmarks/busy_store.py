@@ -9,7 +9,7 @@ from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
 from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 from ganger.live.recording.writer import RecordWriter
 from ganger.live.scheduling.reconcile import Reconciling
 from ganger.store.engine import open_store

@@ -8,9 +8,9 @@ from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import write_dump
 from benchmarks.harness import THE_COST, Row, median_ratio
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing.observer import Observation, Observer
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.overview import overview_at
 from ganger.queries.waiting.by_cause import JobsByCause
 from ganger.store.engine import open_store

@@ -21,7 +21,7 @@ from urllib.request import urlopen
 from benchmarks.harness import Row
 from benchmarks.listed_pods import CREATED, DELETING, JOB, RUNNING, SUCCEEDED, listed_node, listed_pod
 from ganger.domain.kube.kinds import NODE, POD, Kind
-from ganger.live.needed_kinds import BUILT_IN
+from ganger.live.reading.needed_kinds import BUILT_IN
 from ganger.testing.manifests import Manifest
 from real_cluster.cluster import gang_labels, node_of
 from support.api_servers.binding_api_server import BindingApiServer

@@ -14,9 +14,9 @@ from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedClus
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.live.advising.unread_objects import LISTS
-from ganger.live.files import Source, Tally, opened_source
-from ganger.live.following import follow
-from ganger.live.later_list import two_lists
+from ganger.live.reading.files import Source, Tally, opened_source
+from ganger.live.reading.following import follow
+from ganger.live.reading.later_list import two_lists
 from ganger.queries.times.moments import Moment as LogMoment
 from ganger.store.engine import Store, open_store
 from ganger.store.files.compression import open_archive, read_lines

@@ -16,8 +16,8 @@ from ganger.live.advising.unread_kinds import refused_kind
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.other_kinds import job_kinds_in
 from ganger.live.read_kinds.objects import is_kind_read
+from ganger.live.reading.other_kinds import job_kinds_in
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at

@@ -181,8 +181,8 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
     from ganger.cli.archives import name_of
     from ganger.cli.observing import has_log, missing_in, tell_what_was_read
     from ganger.cli.open_cluster import open_for_writing, opened, save_snapshots
-    from ganger.live.files import Tally, opened_source
-    from ganger.live.following import follow
+    from ganger.live.reading.files import Tally, opened_source
+    from ganger.live.reading.following import follow
     from ganger.store.files.archive import export_log
     from ganger.store.files.importing import import_log
     from ganger.worker.clocks import VirtualClock

@@ -9,7 +9,7 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.verdicts import ADMITTED, EVENT
+from ganger.live.observing.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read
 from ganger.live.advising.unread_kinds import needs_devices, unread_kinds
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
 
 _BEFORE_REASONS = "nodes are available: "
 

@@ -13,7 +13,7 @@ import msgspec
 from ganger.domain.kube.kinds import EVENT, Kind
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 
 PAGE: Final = 500
 BEGINNINGS: Final = 3

@@ -22,12 +22,19 @@ from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
 from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.live.api_server.scheduler_leases import with_scheduler_leases
 from ganger.live.api_server.service_account import service_account
-from ganger.live.files import Moment, Source, Tally
 from ganger.live.foreign.registry import adapter_for
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.needed_kinds import CLAIM_RESOURCES, GROUPS, is_read, listed_as, needed_kinds, optional_among
-from ganger.live.other_kinds import is_confidential, is_meant, other_kind, owners_of
+from ganger.live.reading.files import Moment, Source, Tally
+from ganger.live.reading.needed_kinds import (
+    CLAIM_RESOURCES,
+    GROUPS,
+    is_read,
+    listed_as,
+    needed_kinds,
+    optional_among,
+)
+from ganger.live.reading.other_kinds import is_confidential, is_meant, other_kind, owners_of
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""

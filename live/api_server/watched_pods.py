@@ -15,7 +15,7 @@ from msgspec import Raw
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import DISRUPTION_TARGET
-from ganger.live.kept_objects import (
+from ganger.live.observing.kept_objects import (
     KeptCondition,
     KeptContainer,
     KeptMetadata,
@@ -23,7 +23,7 @@ from ganger.live.kept_objects import (
     KeptPodSpec,
     KeptPodStatus,
 )
-from ganger.live.observer import UNREADABLE, Change, Observation
+from ganger.live.observing.observer import UNREADABLE, Change, Observation
 
 _OBJECT: Final = b',"object":'
 _END: Final = b"}\n"

@@ -11,7 +11,7 @@ from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watched_pods import pod_in
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 
 WATCH_LIST_TIMEOUT_S: Final = 600
 

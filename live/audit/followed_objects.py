@@ -24,9 +24,9 @@ from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.live.audit.entries import NONE, AuditedRequest
 from ganger.live.audit.patches import patched
 from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
-from ganger.live.observed_manifests import read_as
-from ganger.live.observer import UNREADABLE, Observation
+from ganger.live.observing.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
+from ganger.live.observing.observed_manifests import read_as
+from ganger.live.observing.observer import UNREADABLE, Observation
 from ganger.live.read_kinds.event_reasons import SUCCESSES
 from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.registry import READ_KINDS

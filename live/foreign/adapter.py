@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
 from ganger.domain.state.objects import Rack
-from ganger.live.kept_objects import KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
-from ganger.live.verdicts import Verdict, repeated
+from ganger.live.observing.kept_objects import KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
+from ganger.live.observing.verdicts import Verdict, repeated
 
 
 class SubGroup(NamedTuple):

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 
 from ganger.live.foreign.adapter import Adapter, ForeignGang
-from ganger.live.kept_objects import Kept, KeptMetadata, KeptPod
+from ganger.live.observing.kept_objects import Kept, KeptMetadata, KeptPod
 
 
 class _CoschedulingSpec(Kept):

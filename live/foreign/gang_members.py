@@ -10,10 +10,10 @@ from ganger.live.foreign.labelled import Labelled
 from ganger.live.foreign.leaders import Leader, leader_in
 from ganger.live.foreign.registry import ADAPTERS
 from ganger.live.jobs.owners import JOB_NAME, JOB_UID
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptPod
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptPod
+from ganger.live.observing.required_topologies import Required, required_of_pod
 from ganger.live.read_kinds.keeping import owner_among
-from ganger.live.required_topologies import Required, required_of_pod
 
 _USUAL_NAME: Final = "ganger"
 """A record or a dump does not say for which names ganger decides. Its answers must be the same."""

@@ -14,8 +14,8 @@ from ganger.live.foreign.stages import Stage, stages_in
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.readers.leader_worker_set import LeaderWorkerSetReader
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import (
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import (
     Kept,
     KeptCondition,
     KeptMetadata,
@@ -23,11 +23,11 @@ from ganger.live.kept_objects import (
     KeptSchedulingGroup,
     Source,
 )
-from ganger.live.memberships import namings_of
+from ganger.live.observing.memberships import namings_of
+from ganger.live.observing.required_topologies import Required, required_of_job
 from ganger.live.read_kinds.keeping import as_json
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.observing import MOST_OWNERS
-from ganger.live.required_topologies import Required, required_of_job
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
 _SET: Final = LeaderWorkerSetReader.declared.name

@@ -23,10 +23,10 @@ from ganger.live.foreign.gang_members import (
 from ganger.live.foreign.gang_owners import GangOwners
 from ganger.live.foreign.inferred_gangs import inferred_minimum
 from ganger.live.foreign.minimums import minimum_of, note_placed
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptPod, KeptPodSpec, Source
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptPod, KeptPodSpec, Source
+from ganger.live.observing.required_topologies import Required, constraint_of
 from ganger.live.read_kinds.keeping import owner_among
-from ganger.live.required_topologies import Required, constraint_of
 
 
 class GangTerms:

@@ -8,8 +8,8 @@ import msgspec
 from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.objects import Rack
 from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
-from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
-from ganger.live.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
+from ganger.live.observing.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
+from ganger.live.observing.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
 
 _SCHEDULER = "kai-scheduler"
 

@@ -8,8 +8,15 @@ from typing import Any
 import msgspec
 
 from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet, size_in
-from ganger.live.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
-from ganger.live.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
+from ganger.live.observing.kept_objects import (
+    Kept,
+    KeptCondition,
+    KeptEvent,
+    KeptMetadata,
+    KeptPod,
+    KeptPodSpec,
+)
+from ganger.live.observing.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
 
 _SCHEDULER = "kueue"
 _GROUP_NAME = "kueue.x-k8s.io/pod-group-name"

@@ -2,7 +2,7 @@
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, minimum_in
 from ganger.live.foreign.adapter import Adapter, ForeignGang
-from ganger.live.kept_objects import KeptPod
+from ganger.live.observing.kept_objects import KeptPod
 
 
 class Labelled(Adapter):

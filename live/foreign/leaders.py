@@ -15,8 +15,8 @@ from ganger.live.foreign.leaderworkerset import LeaderWorkerSet
 from ganger.live.jobs.owners import JOB_SET_NAME, LEADER_WORKER_SET_NAME
 from ganger.live.jobs.readers.job_set import BY_NODE_SELECTOR, EXCLUSIVE_JOBS
 from ganger.live.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS
-from ganger.live.kept_objects import Kept, KeptMetadata, KeptPod, KeptPodSpec
-from ganger.live.observed_pods import EncodedPod
+from ganger.live.observing.kept_objects import Kept, KeptMetadata, KeptPod, KeptPodSpec
+from ganger.live.observing.observed_pods import EncodedPod
 
 _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 _WORKER_INDEX: Final = "leaderworkerset.sigs.k8s.io/worker-index"

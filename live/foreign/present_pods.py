@@ -10,8 +10,8 @@ import msgspec
 
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.live.foreign.gang_members import maker_of
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptPod
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptPod
 
 
 class PresentPod(msgspec.Struct, frozen=True, array_like=True, gc=False):

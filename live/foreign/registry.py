@@ -7,8 +7,8 @@ from ganger.live.foreign.kueue import Kueue
 from ganger.live.foreign.labelled import Labelled
 from ganger.live.foreign.leaderworkerset import LeaderWorkerSet
 from ganger.live.foreign.volcano import Volcano
-from ganger.live.kept_objects import KeptEvent
-from ganger.live.verdicts import Verdict, repeated
+from ganger.live.observing.kept_objects import KeptEvent
+from ganger.live.observing.verdicts import Verdict, repeated
 
 ADAPTERS: tuple[Adapter, ...] = (Volcano(), Coscheduling(), Kai(), Labelled(), Kueue(), LeaderWorkerSet())
 """A Pod that several of them know belongs to the gang of the first: it is the one that is scheduled."""

@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.kube.quantities import canonical_quantity, milli
 from ganger.domain.kube.resources import amounts_of
 from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet
-from ganger.live.kept_objects import (
+from ganger.live.observing.kept_objects import (
     Kept,
     KeptCondition,
     KeptContainer,
@@ -20,7 +20,7 @@ from ganger.live.kept_objects import (
     KeptResources,
     Quantity,
 )
-from ganger.live.verdicts import ADMITTED, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
+from ganger.live.observing.verdicts import ADMITTED, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
 
 MINIMUM_OF_TASKS = "spec.minTaskMember"
 """It decides only if some Pods of the gang get no node."""

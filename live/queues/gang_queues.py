@@ -10,7 +10,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.objects import objects_of_kind
 

@@ -17,7 +17,7 @@ from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.kept_objects import Kept, Quantity
+from ganger.live.observing.kept_objects import Kept, Quantity
 from ganger.live.queues.gang_queues import GangQueueReader
 from ganger.live.read_kinds.gang_queues import KAI_LAST_EVICTION, KAI_LAST_START, KAI_POD_GROUP, KAI_QUEUE
 

@@ -9,7 +9,7 @@ from ganger.domain.quota.kai_shares import Shares, fair_shares
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.queues.kai import KAI_QUEUES, UNITS, counted
 from ganger.live.read_kinds.gang_queues import KAI_QUEUE
 from ganger.live.read_kinds.objects import is_kind_read

@@ -10,7 +10,7 @@ from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import PENDING, uses_capacity
 from ganger.domain.state.state import State
 from ganger.live.foreign.volcano import requests_among
-from ganger.live.kept_objects import Kept, Quantity
+from ganger.live.observing.kept_objects import Kept, Quantity
 from ganger.live.queues.gang_queues import GangQueueReader
 from ganger.live.read_kinds.gang_queues import VOLCANO_POD_GROUP, VOLCANO_QUEUE
 

@@ -7,9 +7,9 @@ import msgspec
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ObjectGone, ObjectObserved
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptEvent, Reference
-from ganger.live.observed_manifests import check_name, digest_of
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptEvent, Reference
+from ganger.live.observing.observed_manifests import check_name, digest_of
 from ganger.live.read_kinds.event_reasons import OF_AUTOSCALERS, SUCCESSES, is_eviction
 from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
 from ganger.live.read_kinds.keeping import bounded, kept_text

@@ -17,8 +17,8 @@ from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.read_objects import MOST_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
-from ganger.live.kept_objects import Kept, KeptOwner, Source, plain
-from ganger.live.observed_manifests import check_name
+from ganger.live.observing.kept_objects import Kept, KeptOwner, Source, plain
+from ganger.live.observing.observed_manifests import check_name
 from ganger.live.read_kinds.declaration import ADMISSION_GATES, Fields, ReadKind, Value
 from ganger.live.read_kinds.pod_templates import template_fields
 

@@ -6,15 +6,15 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.log.events import ObjectGone, ObjectObserved
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptPod, Reference, Source
-from ganger.live.needed_kinds import DECLARED, EVENTS
-from ganger.live.observed_manifests import digest_of, indexable, key_in
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptPod, Reference, Source
+from ganger.live.observing.observed_manifests import digest_of, indexable, key_in
 from ganger.live.read_kinds.checking import check_read_object
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.event_slots import EventSlots
 from ganger.live.read_kinds.keeping import bounded, picked
 from ganger.live.read_kinds.pod_status import POD_STATUS, trouble_in
+from ganger.live.reading.needed_kinds import DECLARED, EVENTS
 from ganger.live.reporters.kubelet import HOOK
 
 MOST_OWNERS: Final = 8

@@ -5,7 +5,7 @@ from typing import Any, Final, get_args
 
 import msgspec
 
-from ganger.live.kept_objects import COUNTED_ANNOTATIONS, KeptContainer, KeptPodSpec, KeptVolume
+from ganger.live.observing.kept_objects import COUNTED_ANNOTATIONS, KeptContainer, KeptPodSpec, KeptVolume
 from ganger.live.read_kinds.declaration import SLICE_LAYERS, TOPOLOGY_ANNOTATIONS, Fields, Value, fields
 
 _PROFILE: Final = fields("type", "localhostProfile")

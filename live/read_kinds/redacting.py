@@ -15,7 +15,6 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
-from ganger.live.needed_kinds import DECLARED, GROUPS, OWN
 from ganger.live.read_kinds.declaration import (
     ADMISSION_GATES,
     MIN_PARALLELISM,
@@ -28,6 +27,7 @@ from ganger.live.read_kinds.declaration import (
 from ganger.live.read_kinds.events import KUBE_EVENT, slot_key
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.live.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
+from ganger.live.reading.needed_kinds import DECLARED, GROUPS, OWN
 
 _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
 _KINDS: Final = frozenset(kind for _, kind in (*OWN, *DECLARED))

@@ -10,8 +10,8 @@ from ganger.domain.log.events import Advised
 from ganger.live.advising.adviser import Adviser
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.registry import READERS
-from ganger.live.needed_kinds import is_only_read
 from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
+from ganger.live.reading.needed_kinds import is_only_read
 from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
 from ganger.live.recording.gaps import SHORTEST_US, Gaps
 from ganger.live.recording.obstacles import Obstacle

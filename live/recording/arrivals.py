@@ -7,7 +7,7 @@ import msgspec
 
 from ganger.domain.log.events import GapCause
 from ganger.live.api_server.lists import Collection
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 
 
 class Scope(NamedTuple):

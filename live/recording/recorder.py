@@ -23,8 +23,8 @@ from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.watches import newest_version
-from ganger.live.needed_kinds import DECLARED, listed_as, optional_among
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
+from ganger.live.reading.needed_kinds import DECLARED, listed_as, optional_among
 from ganger.live.recording.advising import RecorderAdvice, is_decided_on
 from ganger.live.recording.arrivals import (
     Arrival,

@@ -24,7 +24,7 @@ from ganger.live.api_server.errors import ClusterError, CredentialsFailed, Reque
 from ganger.live.api_server.identity import uid_of_cluster
 from ganger.live.api_server.lists import PAGE, Collection, page_of
 from ganger.live.api_server.watches import WatchEvent, newest_version, number_of_version, watch, watch_list
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 from ganger.live.recording.arrivals import (
     Arrival,
     Changed,

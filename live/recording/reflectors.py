@@ -11,7 +11,7 @@ from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import ClusterError
 from ganger.live.api_server.identity import minor_of_cluster
 from ganger.live.api_server.lists import Collection
-from ganger.live.needed_kinds import GROUPS, needed_kinds
+from ganger.live.reading.needed_kinds import GROUPS, needed_kinds
 from ganger.live.recording.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
 from ganger.live.recording.reflector import Reflector
 

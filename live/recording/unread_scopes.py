@@ -5,7 +5,7 @@ They have no gaps, since the log says nothing of them. An answer that needs one 
 
 from collections.abc import Container, Iterable
 
-from ganger.live.needed_kinds import is_only_read, listed_as
+from ganger.live.reading.needed_kinds import is_only_read, listed_as
 from ganger.live.recording.arrivals import Scope, WatchBroke
 
 

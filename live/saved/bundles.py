@@ -9,7 +9,7 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READERS
-from ganger.live.needed_kinds import BUILT_IN
+from ganger.live.reading.needed_kinds import BUILT_IN
 from ganger.live.saved.mapped_text import Text
 from ganger.live.saved.messages import KIND_NAMES
 from ganger.store.files.compression import MOST_WHOLE

@@ -13,11 +13,11 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
-from ganger.live.needed_kinds import OWN
-from ganger.live.observed_manifests import read_as
-from ganger.live.observer import UNREADABLE, Observation
+from ganger.live.observing.observed_manifests import read_as
+from ganger.live.observing.observer import UNREADABLE, Observation
+from ganger.live.observing.verdicts import ADMITTED
+from ganger.live.reading.needed_kinds import OWN
 from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListPart
-from ganger.live.verdicts import ADMITTED
 
 
 class _PodScheduler(msgspec.Struct, rename="camel"):

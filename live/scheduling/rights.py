@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
-from ganger.live.needed_kinds import OWN
+from ganger.live.reading.needed_kinds import OWN
 from ganger.live.recording.reflectors import collections_of
 
 REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"

@@ -18,8 +18,8 @@ from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.other_kinds import job_kinds_in
 from ganger.live.read_kinds.objects import is_kind_read
+from ganger.live.reading.other_kinds import job_kinds_in
 from ganger.queries.lookup.deleted import NEWEST
 from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in
 from ganger.queries.lookup.jobs import job_of

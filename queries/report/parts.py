@@ -23,7 +23,7 @@ from ganger.domain.state.stored_manifests import moment
 from ganger.live.jobs.owners import Maker
 from ganger.live.jobs.reader import JobReader, Progress
 from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
-from ganger.live.kept_objects import KeptPodSpec
+from ganger.live.observing.kept_objects import KeptPodSpec
 from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 

@@ -31,9 +31,9 @@ from ganger.live.jobs.owners import Maker, Owner
 from ganger.live.jobs.ownership import OwnerLines
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.viewing import root_of
-from ganger.live.other_kinds import other_kind_named
+from ganger.live.observing.verdicts import ADMITTED
 from ganger.live.read_kinds.kueue import LOCAL_QUEUE
-from ganger.live.verdicts import ADMITTED
+from ganger.live.reading.other_kinds import other_kind_named
 from ganger.queries.observed_preemptions import PREEMPTION_REASONS
 from ganger.queries.report.gpu_counts import GpuCounts
 from ganger.queries.report.parts import ON_NODE, QUEUED_KINDS, UNREADABLE, Part, PodLife, Seen

@@ -23,7 +23,7 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import read_template
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.manifests import Section
-from ganger.live.memberships import also_called
+from ganger.live.observing.memberships import also_called
 from ganger.live.queues.kueue.reading import KueueReading
 from ganger.live.queues.kueue.workloads import admission_gates
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD

@@ -15,12 +15,12 @@ from msgspec.structs import replace
 from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.state.state import State
-from ganger.live.files import Moment, Tally, opened_source
-from ganger.live.following import follow
 from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.readers.batch import pods_at_once
-from ganger.live.kept_objects import whole
-from ganger.live.observer import Observation
+from ganger.live.observing.kept_objects import whole
+from ganger.live.observing.observer import Observation
+from ganger.live.reading.files import Moment, Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.replay.planning.load import CannotPlan, Load
 from ganger.replay.planning.recorded_load import LoadReading
 from ganger.worker.clocks import VirtualClock

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.findings.phrase import Ref
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.story.excerpt import Excerpt
 from support.pages.html_pages import Page
 from support.running.api_world import BOOK

@@ -8,8 +8,8 @@ import pytest
 from ganger.api.pages.links import path_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.why.kept_help import MOST_KEPT, KeptAnswers
 from ganger.queries.why.remedies import help_search
 from ganger.replay.comparing import tried_help

@@ -10,7 +10,7 @@ import pytest
 from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
-from ganger.live.observer import Observer
+from ganger.live.observing.observer import Observer
 from ganger.queries.disagreements.claim_manifests import volume_manifests
 from ganger.queries.tables.printer_columns import table_of
 from ganger.queries.tables.table_facts import Facts

@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
-from ganger.live.kept_objects import plain, whole
+from ganger.live.observing.kept_objects import plain, whole
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.live.saved.yaml_items import read_quickly
 from ganger.store.engine import open_store
 from ganger.store.errors import TooLarge

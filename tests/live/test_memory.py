@@ -26,7 +26,7 @@ READ = """
 import sys
 from pathlib import Path
 from ganger.live.api_server.opening import open_cluster
-from ganger.live.following import follow
+from ganger.live.reading.following import follow
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

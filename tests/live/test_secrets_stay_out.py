@@ -14,8 +14,8 @@ from sqlalchemy import select
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, POD
 from ganger.domain.log.events import Keep, NotUnderstood
 from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.kept_objects import whole
-from ganger.live.observer import Observation
+from ganger.live.observing.kept_objects import whole
+from ganger.live.observing.observer import Observation
 from ganger.store import tables
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog

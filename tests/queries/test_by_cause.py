@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
-from ganger.live.observer import Observer
+from ganger.live.observing.observer import Observer
 from ganger.queries.overview import overview_at
 from ganger.queries.story.excerpt import Edge, Excerpt
 from ganger.queries.story.story import story_of

@@ -15,8 +15,8 @@ import pytest
 
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.live.journal import Journal
-from ganger.live.observer import Observer
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.observer import Observer
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.tracker import FORMAT
 from ganger.store.engine import open_store

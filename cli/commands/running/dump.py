@@ -51,8 +51,8 @@ def command(
     from ganger.cli.files import counted
     from ganger.cli.whole_files import whole_or_not_at_all
     from ganger.live.api_server.opening import open_cluster
-    from ganger.live.dumping import write_dump
-    from ganger.live.files import Tally
+    from ganger.live.reading.dumping import write_dump
+    from ganger.live.reading.files import Tally
     from ganger.store.files.compression import open_archive
 
     tally = Tally()

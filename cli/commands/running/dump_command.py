@@ -34,7 +34,7 @@ def _kinds(context: str | None, kubeconfig: Path | None, overrides: Overrides) -
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
     from ganger.live.api_server.errors import NoKubeconfig, Unreachable
     from ganger.live.api_server.opening import find_access, kinds_to_read
-    from ganger.live.needed_kinds import EVERYWHERE
+    from ganger.live.reading.needed_kinds import EVERYWHERE
 
     try:
         return kinds_to_read(find_access(context, kubeconfig, overrides=overrides))

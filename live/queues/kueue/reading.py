@@ -18,7 +18,7 @@ from ganger.domain.quota.order import Place, place_of
 from ganger.domain.state.state import State
 from ganger.live.creation.wrong_amounts import wrong_amount
 from ganger.live.jobs.manifests import Section
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.queues.kueue import queues
 from ganger.live.queues.kueue.workloads import StoredWorkload, claims_of, pod_requests, read_workload
 from ganger.live.read_kinds import kueue as kinds

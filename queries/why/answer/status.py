@@ -15,7 +15,7 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.advising.not_judged import in_words
 from ganger.live.advising.unjudged_reasons import kind_of_reason
-from ganger.live.verdicts import GATED
+from ganger.live.observing.verdicts import GATED
 from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.queries.why.answer.conclusions import Status
 from ganger.queries.why.answer.explanation import SchedulerVerdict
@@ -186,7 +186,7 @@ def _namesakes(unit: SchedulingUnit) -> Iterator[Phrase]:
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
     from ganger.live.foreign.registry import ADAPTERS
-    from ganger.live.memberships import also_called
+    from ganger.live.observing.memberships import also_called
 
     for adapter in ADAPTERS:
         key = also_called(unit.record.key, adapter.system)

@@ -24,7 +24,7 @@ from ganger.live.jobs.reader import FieldPath, PodRole
 from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobPart
-from ganger.live.kept_objects import KAI_MINIMUM
+from ganger.live.observing.kept_objects import KAI_MINIMUM
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.group_names import annotations_of, minimum_field, object_behind
 from ganger.queries.why.case.kueue.lookup import queued_workload

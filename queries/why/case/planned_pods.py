@@ -26,7 +26,7 @@ from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.own_domains import in_domains
 from ganger.live.jobs.pods_of_jobs import owner_reference
 from ganger.live.jobs.reader import PodRole
-from ganger.live.required_topologies import Constraint, Required, constraint_of, required_of_pod
+from ganger.live.observing.required_topologies import Constraint, Required, constraint_of, required_of_pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.stored import needs_no_room

@@ -9,7 +9,7 @@ from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case

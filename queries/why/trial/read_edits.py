@@ -26,10 +26,10 @@ from ganger.live.jobs.reader import JobFacts, JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
-from ganger.live.other_kinds import other_kind_named
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.keeping import picked
 from ganger.live.read_kinds.registry import READ_KINDS
+from ganger.live.reading.other_kinds import other_kind_named
 
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 

@@ -11,8 +11,8 @@ from ganger.api.auth.access import AccessPolicy
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.live.recording.progress import RecorderProgress
 from ganger.queries.waiting.by_cause import JobsByCause
 from ganger.store.errors import StoreUnavailable

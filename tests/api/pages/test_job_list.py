@@ -12,8 +12,8 @@ from ganger.api.pages.job_list import JOBS
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ClusterObserved, NodeAdded
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO

@@ -6,8 +6,8 @@ from ganger.api.pages.words import with_gpus
 from ganger.cli.main import run
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.why.answer.headline import headline_of
 from ganger.queries.why.because import because
 from ganger.queries.why.question import why

@@ -22,8 +22,8 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class
 from ganger.worker.loop import Worker

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import GROUPS
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
 from ganger.queries.report.series import series_of
 from support.objects.build import node, pod

@@ -13,7 +13,7 @@ from ganger.domain.log.events import Advised, PodAndNode
 from ganger.domain.state.state import State
 from ganger.live.advising import adviser, second_scheduler
 from ganger.live.advising.adviser import INCOMPLETE_AFTER_US, TURN_US, Adviser
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 from ganger.queries.past.history import history
 from ganger.queries.why.question import why
 from ganger.replay.replay import StoredLog, replay

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from ganger.domain.state.state import State
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 from ganger.live.recording.advising import PAUSE_AFTER_ERROR_US, RecorderAdvice
 from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
 from ganger.live.recording.gaps import Gaps

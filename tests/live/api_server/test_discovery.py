@@ -6,7 +6,7 @@ from ganger.domain.kube.kinds import KINDS, POD_GROUP, RESOURCE, STORAGE, Kind
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.kubeconfig import Access, ClusterEntry
-from ganger.live.needed_kinds import BUILT_IN, EVERYWHERE, GROUPS, needed_kinds, optional_among
+from ganger.live.reading.needed_kinds import BUILT_IN, EVERYWHERE, GROUPS, needed_kinds, optional_among
 from support.api_servers.scripted_api_server import ScriptedApiServer, made
 
 SCHEDULING = "/apis/scheduling.k8s.io"

@@ -10,7 +10,7 @@ import pytest
 from ganger.live.api_server import lists
 from ganger.live.api_server.errors import CredentialsFailed
 from ganger.live.api_server.opening import open_cluster
-from ganger.live.following import follow
+from ganger.live.reading.following import follow
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -8,9 +8,9 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.lists import Collection
 from ganger.live.api_server.opening import open_cluster
-from ganger.live.files import Source, Tally
-from ganger.live.following import follow
-from ganger.live.needed_kinds import BUILT_IN
+from ganger.live.reading.files import Source, Tally
+from ganger.live.reading.following import follow
+from ganger.live.reading.needed_kinds import BUILT_IN
 from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock

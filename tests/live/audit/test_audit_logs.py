@@ -24,10 +24,10 @@ from ganger.domain.log.events import ClusterObserved, Event, PodAdded, PodGroupA
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.live.audit_logs import opened_audit_log
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing.observer import Observation, Observer
+from ganger.live.reading.audit_logs import opened_audit_log
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.past.history import history
 from ganger.queries.times.moments import moment_of
 from ganger.queries.why.question import why

@@ -13,9 +13,9 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import ClusterObserved, Event, NotUnderstood, Payload
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.live.kept_objects import COUNTED_ANNOTATIONS
-from ganger.live.needed_kinds import is_read
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing.kept_objects import COUNTED_ANNOTATIONS
+from ganger.live.observing.observer import Observation, Observer
+from ganger.live.reading.needed_kinds import is_read
 from ganger.queries.why.question import why
 from support.objects.build import START
 from support.running.observed import FOREIGN, Change, added, as_listed, observed, read_changes

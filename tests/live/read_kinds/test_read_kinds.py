@@ -11,8 +11,8 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import NotUnderstood, ObjectGone, ObjectObserved
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.live.journal import Journal
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.observer import Observation, Observer
 from ganger.live.read_kinds.checking import check_read_object
 from ganger.live.read_kinds.events import SLOTS, events_about
 from ganger.live.read_kinds.pod_status import trouble_of

@@ -18,10 +18,10 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state import reducer
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.live import journal
-from ganger.live.journal import Journal
-from ganger.live.observed_manifests import key_in
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing import journal
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.observed_manifests import key_in
+from ganger.live.observing.observer import Observation, Observer
 from ganger.live.recording.writer import RecordWriter
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store

@@ -25,9 +25,9 @@ from ganger.domain.state.snapshots.codec import decode_state
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.opening import find_access, open_cluster
-from ganger.live.following import follow
 from ganger.live.read_kinds.objects import is_kind_read, object_of
 from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.live.reading.following import follow
 from ganger.live.recording.arrivals import Scope
 from ganger.live.recording.recorder import OtherNamespaces, Recorder
 from ganger.live.recording.resources import RESOURCES

@@ -6,8 +6,8 @@ import pytest
 
 from ganger.domain.log.envelope import canonical
 from ganger.live.api_server.watched_pods import pod_in
-from ganger.live.kept_objects import whole
-from ganger.live.observer import Observation
+from ganger.live.observing.kept_objects import whole
+from ganger.live.observing.observer import Observation
 from ganger.live.recording.writer import Keep, RecordWriter
 from ganger.store.engine import Store
 from ganger.worker.clocks import START, VirtualClock

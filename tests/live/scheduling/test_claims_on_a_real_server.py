@@ -17,7 +17,7 @@ from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.live.api_server.kubeconfig import access_by
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 from ganger.live.recording.writer import RecordWriter
 from ganger.live.scheduling.binder import Binder
 from ganger.live.scheduling.carrier import Scene

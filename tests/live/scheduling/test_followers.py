@@ -16,7 +16,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing.observer import Observation, Observer
 from ganger.live.scheduling.last_check import missing_members
 from ganger.live.scheduling.short_gangs import ShortGangs
 from ganger.queries.why.question import why, why_job

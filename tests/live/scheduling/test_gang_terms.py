@@ -5,8 +5,8 @@ from io import BytesIO
 import pytest
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.live.journal import Journal
-from ganger.live.observer import Observer
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.observer import Observer
 from ganger.live.scheduling.pod_status import wanted_of
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay

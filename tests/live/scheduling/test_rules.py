@@ -18,7 +18,7 @@ from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.live.observer import Observation, Observer
+from ganger.live.observing.observer import Observation, Observer
 from ganger.queries.lookup.named_like import named_like
 from ganger.queries.times.moments import Moment
 from ganger.queries.why.question import why

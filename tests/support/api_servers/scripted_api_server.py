@@ -22,7 +22,7 @@ import yaml
 
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.live.api_server.lists import Collection
-from ganger.live.needed_kinds import BUILT_IN
+from ganger.live.reading.needed_kinds import BUILT_IN
 from support.paths import TESTS
 
 RECORDINGS = TESTS / "live" / "http"

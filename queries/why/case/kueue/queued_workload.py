@@ -18,7 +18,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.reader import JobPart
 from ganger.live.jobs.viewing import view_of
-from ganger.live.memberships import also_called
+from ganger.live.observing.memberships import also_called
 from ganger.live.queues.kueue.job_workloads import workload_of
 from ganger.live.queues.kueue.reading import kueue_reading, quota_objects
 from ganger.live.queues.kueue.topology import TopologyRoom

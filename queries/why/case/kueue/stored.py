@@ -16,7 +16,7 @@ def stored_workload(case: Case) -> dict[str, Any] | None:
 def _stored(case: Case) -> dict[str, Any] | None:
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
-    from ganger.live.memberships import also_called
+    from ganger.live.observing.memberships import also_called
 
     groups = case.job.groups or (case.unit.group if case.unit else None,)
     keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)

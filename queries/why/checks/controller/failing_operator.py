@@ -10,8 +10,8 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.per_state import once_per_state
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.started import failing_containers, runs

@@ -18,7 +18,7 @@ from ganger.domain.quota.kai import QUOTA, kai_overruns
 from ganger.domain.quota.kai_reclaim import Victim, candidates, over_share, reclaimable, sides, use_of
 from ganger.domain.quota.kai_shares import Shares, fair_shares
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.kept_objects import KAI_MINIMUM
+from ganger.live.observing.kept_objects import KAI_MINIMUM
 from ganger.live.queues.kai import NO_PAST_USE, in_spec
 from ganger.live.queues.kai_shares import shares_in
 from ganger.live.read_kinds.gang_queues import KAI_QUEUE

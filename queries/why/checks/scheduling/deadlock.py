@@ -18,8 +18,8 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.jobs.view import JobView
-from ganger.live.per_state import once_per_state
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_edits import deleting

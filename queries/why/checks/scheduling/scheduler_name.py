@@ -15,9 +15,9 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
+from ganger.live.observing.verdicts import GATED
 from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.verdicts import GATED
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check

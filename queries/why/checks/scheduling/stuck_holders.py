@@ -9,7 +9,7 @@ from ganger.domain.findings.phrase import Listed, Ref
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.per_state import once_per_state
+from ganger.live.jobs.per_state import once_per_state
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice, is_overdue, pods_needed, unbound_pods

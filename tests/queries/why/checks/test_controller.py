@@ -7,8 +7,8 @@ import pytest
 from ganger.cli.main import run
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.live.files import Tally, opened_source
-from ganger.live.following import follow
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.why.question import why_job
 from support.commands.serving import serving

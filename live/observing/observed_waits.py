@@ -15,9 +15,9 @@ from ganger.domain.log.events import Wait
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import ForeignGang
 from ganger.live.foreign.kueue import Kueue
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptMetadata, KeptPod, Source, whole
-from ganger.live.verdicts import ADMITTED, GATED
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptMetadata, KeptPod, Source, whole
+from ganger.live.observing.verdicts import ADMITTED, GATED
 
 _LONGEST_WAIT_US: Final = 365 * 24 * 3600 * SECOND
 """An older time is taken for that of a wrong clock."""

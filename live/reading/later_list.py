@@ -5,10 +5,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.live.files import Moment, Source
-from ganger.live.one_moment import one_moment
-from ganger.live.outlines import outline_of
-from ganger.live.same_cluster import check_same_cluster
+from ganger.live.reading.files import Moment, Source
+from ganger.live.reading.one_moment import one_moment
+from ganger.live.reading.outlines import outline_of
+from ganger.live.reading.same_cluster import check_same_cluster
 from ganger.live.saved.mapped_text import releasing
 
 

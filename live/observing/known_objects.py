@@ -13,13 +13,13 @@ from ganger.domain.log.events import (
     PAYLOADS,
     Payload,
 )
-from ganger.live.journal import Journal
-from ganger.live.observed_manifests import (
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.observed_manifests import (
     check_name,
     check_readable,
     digest_of,
 )
-from ganger.live.verdicts import Verdict
+from ganger.live.observing.verdicts import Verdict
 
 
 class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -6,12 +6,12 @@ from typing import Any, BinaryIO, Final
 import msgspec
 
 from ganger.domain.kube.times import rfc3339
-from ganger.live.files import Source
 from ganger.live.jobs.registry import READER_OF
-from ganger.live.needed_kinds import BUILT_IN
-from ganger.live.observer import Observation
-from ganger.live.other_kinds import other_kind
+from ganger.live.observing.observer import Observation
 from ganger.live.read_kinds.keeping import as_json, only
+from ganger.live.reading.files import Source
+from ganger.live.reading.needed_kinds import BUILT_IN
+from ganger.live.reading.other_kinds import other_kind
 from ganger.live.saved.dumps import FIELD, AskedKind, DumpFacts
 
 _PRIVATE_LISTS: Final = frozenset({"args", "command", "httpHeaders", "managedFields"})

@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from ganger.live.files import BadSource, Moment, Source
-from ganger.live.needed_kinds import turn_of
-from ganger.live.same_cluster import check_same_cluster
+from ganger.live.reading.files import BadSource, Moment, Source
+from ganger.live.reading.needed_kinds import turn_of
+from ganger.live.reading.same_cluster import check_same_cluster
 
 
 def one_moment(lists: Sequence[Source]) -> list[Moment]:

@@ -18,11 +18,11 @@ import msgspec
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
-from ganger.live.audit_logs import AuditLog, is_audit_log, opened_audit_log
-from ganger.live.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
-from ganger.live.needed_kinds import is_only_read, is_read
-from ganger.live.observer import Change, Observation
-from ganger.live.other_kinds import Named, other_kind, parts_of_jobs
+from ganger.live.observing.observer import Change, Observation
+from ganger.live.reading.audit_logs import AuditLog, is_audit_log, opened_audit_log
+from ganger.live.reading.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
+from ganger.live.reading.needed_kinds import is_only_read, is_read
+from ganger.live.reading.other_kinds import Named, other_kind, parts_of_jobs
 from ganger.live.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.mapped_text import release, releasing

@@ -22,8 +22,8 @@ from ganger.domain.state.stored_manifests import (
     PREFERRED_TOPOLOGY,
 )
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
+from ganger.live.observing.required_topologies import REQUIRING
 from ganger.live.reporters.kai import EVICTION_ANNOTATIONS
-from ganger.live.required_topologies import REQUIRING
 
 Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]

@@ -12,7 +12,7 @@ from ganger.live.audit.entries import AuditedRequest, requests_in
 from ganger.live.audit.followed_objects import OF_SCHEDULING, RESOURCES, FollowedObjects, Place
 from ganger.live.audit.omissions import Omissions
 from ganger.live.audit.order import RequestsByTime
-from ganger.live.observer import Observation
+from ganger.live.observing.observer import Observation
 
 _WRITES: Final = frozenset({"create", "delete", "deletecollection", "patch", "update"})
 

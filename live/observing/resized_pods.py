@@ -14,8 +14,16 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from ganger.domain.kube.resources import CPU, MEMORY, effective_requests, quantity_of
-from ganger.live.kept_objects import Kept, KeptCondition, KeptPod, KeptResources, Quantity, Source, whole
-from ganger.live.observed_manifests import read_as
+from ganger.live.observing.kept_objects import (
+    Kept,
+    KeptCondition,
+    KeptPod,
+    KeptResources,
+    Quantity,
+    Source,
+    whole,
+)
+from ganger.live.observing.observed_manifests import read_as
 
 _INFEASIBLE: Final = ("PodResizePending", "Infeasible")
 

@@ -32,15 +32,15 @@ from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.labelled import Labelled
 from ganger.live.foreign.present_pods import PresentPod, PresentPods, present_in
 from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import (
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import (
     KeptMetadata,
     KeptPod,
     Source,
 )
-from ganger.live.known_objects import KnownObjects
-from ganger.live.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
-from ganger.live.observed_manifests import (
+from ganger.live.observing.known_objects import KnownObjects
+from ganger.live.observing.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
+from ganger.live.observing.observed_manifests import (
     GROUP_KINDS,
     check_name,
 )

@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import (
     PRIORITY_CLASS,
     STORAGE_CLASS,
 )
-from ganger.live.kept_objects import plain
+from ganger.live.observing.kept_objects import plain
 from ganger.live.read_kinds.registry import READ_KINDS
 from ganger.live.saved.limits import MOST_OF_OBJECT
 from ganger.live.saved.objects import SavedObject

@@ -46,9 +46,9 @@ from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.live.foreign.adapter import Adapter, ForeignGang
 from ganger.live.foreign.kueue import Kueue
 from ganger.live.foreign.registry import adapter_for, said_in
-from ganger.live.journal import Journal
-from ganger.live.kept_fields import upgrade_to_v1
-from ganger.live.kept_objects import (
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_fields import upgrade_to_v1
+from ganger.live.observing.kept_objects import (
     KeptCondition,
     KeptEvent,
     KeptMetadata,
@@ -59,10 +59,9 @@ from ganger.live.kept_objects import (
     Source,
     whole,
 )
-from ganger.live.known_objects import Known, KnownObjects
-from ganger.live.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.live.observed_gangs import ObservedGang, ObservedGangs
-from ganger.live.observed_manifests import (
+from ganger.live.observing.known_objects import Known, KnownObjects
+from ganger.live.observing.observed_gangs import ObservedGang, ObservedGangs
+from ganger.live.observing.observed_manifests import (
     GROUP_KINDS,
     as_written,
     check_name,
@@ -76,15 +75,16 @@ from ganger.live.observed_manifests import (
     with_all,
     without_devices,
 )
-from ganger.live.observed_pods import EncodedPod, status_of
-from ganger.live.observed_waits import ObservedWaits
-from ganger.live.other_kinds import other_kind
+from ganger.live.observing.observed_pods import EncodedPod, status_of
+from ganger.live.observing.observed_waits import ObservedWaits
+from ganger.live.observing.resized_pods import with_counted_requests
+from ganger.live.observing.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.read_kinds.event_slots import is_kept
 from ganger.live.read_kinds.keeping import owner_among
 from ganger.live.read_kinds.observing import ReadObserver
+from ganger.live.reading.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.live.reading.other_kinds import other_kind
 from ganger.live.reporters.kubelet import PULLING, STARTED
-from ganger.live.resized_pods import with_counted_requests
-from ganger.live.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.versions.extra_resources import with_extra_resources
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]

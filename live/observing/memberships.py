@@ -12,8 +12,8 @@ import msgspec
 
 from ganger.domain.log.unchecked_names import as_name
 from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.journal import Journal
-from ganger.live.kept_objects import KeptPod
+from ganger.live.observing.journal import Journal
+from ganger.live.observing.kept_objects import KeptPod
 
 KUBERNETES: Final = "Kubernetes"
 """The system of Kubernetes' own groups, which always keep their names."""

@@ -1,0 +1,1 @@
+"""Interpreting the objects of a cluster: each observation becomes events of the log."""

@@ -1,0 +1,1 @@
+"""Reading a cluster: which kinds are needed, and the observations in files, lists and audit logs."""
