@@ -87,7 +87,7 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_beside(answer, quotes, answer.summary if has_message else "")
-    has_nodes = any(each.stage is Stage.BINDING and each.holds for each in answer.findings)
+    has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message:
         page.fact("Message", message(answer.summary))
     elif is_unsaid and answer.waiting_since is not None and not warnings and not has_nodes:

@@ -124,7 +124,7 @@ class Coded:
         return is_doubt and self.code.startswith(Stage.STARTUP)
 
     @property
-    def holds(self) -> bool:
+    def is_blocking(self) -> bool:
         """Whether it keeps the job from starting now."""
         return self.status in (Effect.BLOCKS, Effect.WAITS)
 

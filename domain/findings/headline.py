@@ -21,7 +21,7 @@ def headline_first(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def _is_cause(other: Finding, finding: Finding) -> bool:
-    return other.code in finding.results_from or (other.holds and other.stage in finding.results_from)
+    return other.code in finding.results_from or (other.is_blocking and other.stage in finding.results_from)
 
 
 def _related(finding: Finding, findings: Sequence[Finding]) -> Finding:

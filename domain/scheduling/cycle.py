@@ -35,7 +35,7 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.diagnosis import diagnose
 from ganger.domain.scheduling.findings import group_findings, shape_finding, shape_findings
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, give_up, run_tree
+from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, forget_assumed, run_tree
 from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
 from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
@@ -308,7 +308,7 @@ def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
     outcome = run_tree(root, usage, lean=lean)
     if not outcome.succeeded:
         return Rerun(succeeded=False, text=outcome.text, fault=outcome.fault)
-    give_up(outcome.placed, usage)
+    forget_assumed(outcome.placed, usage)
     placed = [
         (pod, shape, usage.columns.row[node])
         for group in outcome.each()

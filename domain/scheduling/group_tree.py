@@ -118,11 +118,11 @@ def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> Group
     has_preferences = any(each.prefers for child in root.children for each in child.each())
     if has_preferences and not all(each.succeeded for each in outcome.each()):
         # The rack that one group prefers may be the only place for another.
-        give_up(outcome.placed if outcome.succeeded else (), usage)
+        forget_assumed(outcome.placed if outcome.succeeded else (), usage)
         plain = try_tree(root.without_preferences(), usage, lean=lean)
         if _started(plain) > _started(outcome):
             return plain
-        give_up(plain.placed if plain.succeeded else (), usage)
+        forget_assumed(plain.placed if plain.succeeded else (), usage)
         _assume(outcome.placed if outcome.succeeded else (), usage)
     return outcome
 
@@ -132,7 +132,7 @@ def _lean_if_better(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) ->
     if greedy.status is GroupStatus.ERROR:
         return greedy
     if greedy.succeeded:
-        give_up(greedy.placed, usage)
+        forget_assumed(greedy.placed, usage)
     outcome = _run(root.lean(), usage)
     if outcome.succeeded:
         _start_rest(outcome, usage)
@@ -143,7 +143,7 @@ def _lean_if_better(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) ->
             outcome.lean = True
             return outcome
     if outcome.succeeded:
-        give_up(outcome.placed, usage)
+        forget_assumed(outcome.placed, usage)
     if greedy.succeeded:
         _assume(greedy.placed, usage)
     return greedy
@@ -214,7 +214,7 @@ def fail_tree(root: GroupToTry, fault: Fault) -> GroupOutcome:
     return outcome
 
 
-def give_up(placed: Sequence[Placed], usage: NodeUsage) -> None:
+def forget_assumed(placed: Sequence[Placed], usage: NodeUsage) -> None:
     """Take `placed` members off their nodes in `usage`."""
     for _, shape, node in reversed(placed):
         usage.forget(usage.columns.row[node], shape)
@@ -254,7 +254,7 @@ def _run_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alon
         tried = _run(plain, inner, alone=alone)
         return tried if tried.succeeded and len(tried.placed) >= len(placed) else None
 
-    give_up(placed, usage)
+    forget_assumed(placed, usage)
     outcome = in_fewest_racks(branch, members, usage, attempt) or anywhere
     if outcome.succeeded:
         _assume(outcome.placed, usage)
@@ -280,7 +280,7 @@ def _try_crews(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     for crew in branch.crews:
         outcome = _run(crew, usage, alone=True)
         if not outcome.succeeded:
-            give_up(placed, usage)
+            forget_assumed(placed, usage)
             leader = crew.members[0][0]
             misfits = [_as_leaders(each, crew) for each in outcome.misfits[-1:]]
             untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
@@ -347,7 +347,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         if outcome.status is not GroupStatus.ERROR:
             outcome.status = GroupStatus.UNSCHEDULABLE
             outcome.text = texts.groups_not_satisfiable(minimum, outcome.scheduled, outcome.remaining)
-        give_up(outcome.placed, usage)
+        forget_assumed(outcome.placed, usage)
     return outcome
 
 

@@ -12,7 +12,7 @@ from ganger.domain.kube.messages import skipped
 from ganger.domain.state.group_forest import Chain
 from ganger.domain.state.incomplete_tree import flaw_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
-from ganger.domain.state.queue import OWN_PLUGIN, Hold, Lane
+from ganger.domain.state.queue import OWN_PLUGIN, Lane, QueueGate
 from ganger.domain.state.state import State
 
 GANG_NAME: Final = "pod-group.scheduling.sigs.k8s.io/name"
@@ -21,12 +21,12 @@ GANG_MINIMUM: Final = "pod-group.scheduling.sigs.k8s.io/min-available"
 
 _LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
 _MINIMUM_RULE: Final = "must be a whole number of at least 1"
-BELOW_MINIMUM = Hold(
+BELOW_MINIMUM = QueueGate(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
 )
 
 
-def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Pod) -> Hold | None:
+def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Pod) -> QueueGate | None:
     """Why the `waiting` Pods of one entity are held back, by the first rule that does; None if none does.
 
     `root` is the group that the entity is named for, if that exists, and `oldest` the oldest of the Pods.
@@ -39,12 +39,12 @@ def hold_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         if state.observed is not None and (
             text := unreadable_minimum(map(state.pods.__getitem__, waiting.pending))
         ):
-            return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
+            return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
         if state.schedules and (text := _unreadable_size(oldest)):
-            return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
+            return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
         return _incomplete(state.root_of(oldest.group))
     if text := refused_topology(state, root):
-        return Hold(Lane.INCOMPLETE, OWN_PLUGIN, text)
+        return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
     if state.schedules and state.of_other_schedulers(root):
         return None  # the attempt fails, and so says that the names differ
     if not state.forest.ready(root) and not leaders_are_enough(state, root):
@@ -74,21 +74,21 @@ def refused_topology(state: State, root: Group) -> str:
     return next((each.refusal for each in leaves if each.refusal), "")
 
 
-def _without_quorum(root: Group) -> Hold:
+def _without_quorum(root: Group) -> QueueGate:
     text = f'waiting for composite pod group "{root.name}" tree to meet quorum'
-    return Hold(Lane.GATED, "GangScheduling", text)
+    return QueueGate(Lane.GATED, "GangScheduling", text)
 
 
-def _incomplete(chain: Chain) -> Hold:
+def _incomplete(chain: Chain) -> QueueGate:
     kind, _, key = (chain.missing or "").partition("/")
     if kind == POD_GROUP:
         text = f'waiting for pods\'s pod group "{key.partition("/")[2]}" to appear in scheduling queue'
     else:
         text = flaw_of(chain)
-    return Hold(Lane.INCOMPLETE, "GangScheduling", text)
+    return QueueGate(Lane.INCOMPLETE, "GangScheduling", text)
 
 
-def hold_of_pod(state: State, pod: Pod) -> Hold | None:
+def gate_of_pod(state: State, pod: Pod) -> QueueGate | None:
     """Why a Pod without a group is held back; None if nothing does."""
     if pod.spec.gates:
         return _gates(pod)
@@ -97,18 +97,18 @@ def hold_of_pod(state: State, pod: Pod) -> Hold | None:
     return _held_for_claims(state).get(pod.key)
 
 
-def _held_for_claims(state: State) -> dict[str, Hold]:
+def _held_for_claims(state: State) -> dict[str, QueueGate]:
     """In an observed cluster a missing claim may only be unread. There the cycle judges it."""
     return state.claims.held if state.observed is None else {}
 
 
-def _gates(pod: Pod) -> Hold:
+def _gates(pod: Pod) -> QueueGate:
     names = " ".join(pod.spec.gates)
-    return Hold(Lane.GATED, "SchedulingGates", f"waiting for scheduling gates: [{names}]")
+    return QueueGate(Lane.GATED, "SchedulingGates", f"waiting for scheduling gates: [{names}]")
 
 
-def _terminating(pod: Pod) -> Hold:
-    return Hold(Lane.GATED, OWN_PLUGIN, skipped(pod.key))
+def _terminating(pod: Pod) -> QueueGate:
+    return QueueGate(Lane.GATED, OWN_PLUGIN, skipped(pod.key))
 
 
 def minimum_in(text: str) -> int | None:

@@ -112,7 +112,7 @@ class Rack(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return self.narrower if self.is_required else self
 
 
-class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
+class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
     """The fields that few Pods have: all others share one empty record. Pod says what they mean."""
 
     nominated: str | None = None
@@ -131,13 +131,13 @@ class Exceptions(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like
     owner: str | None = None
 
 
-_NO_EXCEPTIONS = Exceptions()
-_ONLY_HELD_BACK = Exceptions(held_back=True)
+_NO_EXCEPTIONS = RarePodFields()
+_ONLY_HELD_BACK = RarePodFields(held_back=True)
 """Shared too: each Pod of a Job has a finalizer."""
 
 
 @lru_cache(maxsize=1024)
-def _with_wait(exceptions: Exceptions, wait: Wait | None) -> Exceptions:
+def _with_wait(exceptions: RarePodFields, wait: Wait | None) -> RarePodFields:
     """The Pods of a gang share the result, and all Pods share it again once they have their nodes."""
     made = replace(exceptions, wait=wait)
     return next((each for each in (_NO_EXCEPTIONS, _ONLY_HELD_BACK) if each == made), made)
@@ -146,7 +146,7 @@ def _with_wait(exceptions: Exceptions, wait: Wait | None) -> Exceptions:
 _T = TypeVar("_T")
 
 
-class _InExceptions(property, Generic[_T]):
+class _InRareFields(property, Generic[_T]):
     """A field of a Pod's `exceptions`, as a field of the Pod. Reading it runs no Python code."""
 
     def __init__(self, name: str) -> None:
@@ -203,7 +203,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     generation: int = 1
     condition: Condition | None = None
     """PodScheduled."""
-    exceptions: Exceptions = _NO_EXCEPTIONS
+    exceptions: RarePodFields = _NO_EXCEPTIONS
 
     @property
     def subject(self) -> str:
@@ -224,25 +224,25 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     def terminal(self) -> bool:
         return self.phase in TERMINAL_PHASES
 
-    nominated = _InExceptions[str | None]("nominated")
+    nominated = _InRareFields[str | None]("nominated")
     """Its nominated node, or the last one if it has ended."""
-    deletion = _InExceptions[Deletion | None]("deletion")
-    deletion_observed = _InExceptions[bool]("deletion_observed")
+    deletion = _InRareFields[Deletion | None]("deletion")
+    deletion_observed = _InRareFields[bool]("deletion_observed")
     """Whether the deletion was read from a manifest, not requested here."""
-    run_us = _InExceptions[int | None]("run_us")
+    run_us = _InRareFields[int | None]("run_us")
     """How long the simulated kubelet lets it run; None: until it is deleted."""
-    disruption = _InExceptions[Condition | None]("disruption")
+    disruption = _InRareFields[Condition | None]("disruption")
     """The condition DisruptionTarget: the scheduler has evicted it."""
-    generated = _InExceptions[Generated]("generated")
+    generated = _InRareFields[Generated]("generated")
     """The claims that were made for it from templates."""
-    assumed = _InExceptions[int | None]("assumed")
+    assumed = _InRareFields[int | None]("assumed")
     """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
-    refusals = _InExceptions[int]("refusals")
+    refusals = _InRareFields[int]("refusals")
     """How often its binding has failed in a real cluster."""
-    rack = _InExceptions[Rack | None]("rack")
-    service = _InExceptions[str | None]("service")
+    rack = _InRareFields[Rack | None]("rack")
+    service = _InRareFields[str | None]("service")
     """The subject of the Deployment, else of the ReplicaSet or StatefulSet, that controls it."""
-    owner = _InExceptions[str | None]("owner")
+    owner = _InRareFields[str | None]("owner")
     """The uid of the Pod that owns it, as a driver owns its executors."""
 
     @property

@@ -30,7 +30,7 @@ INCOMPLETE_REPORT_US = 300 * SECOND
 leaves anything in its queue of unschedulable Pods."""
 
 OWN_PLUGIN = "ganger"
-"""The plugin of a Hold that kube-scheduler does not have."""
+"""The plugin of a QueueGate that kube-scheduler does not have."""
 
 Entry = TypeVar("Entry", bound=tuple[Any, ...])
 """An entry of a heap: sort keys, then the version and the name of an entity."""
@@ -57,7 +57,7 @@ class LastOutcome(enum.IntEnum):
     """Rejected, but it will fit once the victims of its preemption have ended."""
 
 
-class Hold(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class QueueGate(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Why an entity may not be tried; `text` as kube-scheduler logs it."""
 
     lane: Lane
@@ -144,7 +144,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     last_attempt: int = 0
     findings: bytes = b""
     findings_at: int = 0
-    hold: Hold | None = None
+    hold: QueueGate | None = None
     incomplete_us: int | None = None
     is_short: bool = False
     gpus: int = 0

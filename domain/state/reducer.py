@@ -126,7 +126,7 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
     return state
 
 
-def given_back(state: State) -> State:
+def as_observed_only(state: State) -> State:
     """A fork of the State of a real cluster in which ganger decides nothing, so that all Pods are queued."""
     assert state.observed is not None
     other = state.fork(share_pods=False)

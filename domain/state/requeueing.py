@@ -10,7 +10,7 @@ from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.backoff import backoff_us, due_after
 from ganger.domain.state.conditions import write_conditions
-from ganger.domain.state.gating import hold_of_group, hold_of_pod
+from ganger.domain.state.gating import gate_of_group, gate_of_pod
 from ganger.domain.state.objects import (
     TERMINAL_PHASES,
     Pod,
@@ -18,7 +18,7 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     Waiting,
 )
-from ganger.domain.state.queue import Asks, ChangeKind, Entity, Hold, LastOutcome
+from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome, QueueGate
 from ganger.domain.state.state import State
 from ganger.domain.state.waits import date_back
 
@@ -97,12 +97,12 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.priority = pod.spec.priority
     entity.arrival = pod.arrival
     entity.changed = position
-    _set_turn(state, entity, hold_of_pod(state, pod), state.gpus_of(pod), at)
+    _set_turn(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
     date_back(state, entity, None, pod)
     state.queue.put(entity)
 
 
-def _set_turn(state: State, entity: Entity, hold: Hold | None, gpus: int, at: int) -> None:
+def _set_turn(state: State, entity: Entity, hold: QueueGate | None, gpus: int, at: int) -> None:
     """The order of the policy `gpu`: fewest GPUs first, then by how long it could have been tried."""
     policy = state.policy
     if policy is not None and entity.hold is not None and hold is None:
@@ -126,7 +126,7 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
         entity.priority = root.priority
     entity.arrival = oldest.arrival
     entity.changed = position
-    _set_turn(state, entity, hold_of_group(state, root, waiting, oldest), waiting.gpus, at)
+    _set_turn(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
     date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
     goes_first = bool(state.schedules) or state.policy is not None
     entity.is_short = goes_first and root is not None and state.is_short(root)

@@ -39,7 +39,6 @@ from ganger.domain.state.objects import (
     POD_GROUP,
     TERMINAL_PHASES,
     Absence,
-    Exceptions,
     Group,
     Keys,
     Members,
@@ -47,6 +46,7 @@ from ganger.domain.state.objects import (
     Pod,
     PodStage,
     PriorityClassFacts,
+    RarePodFields,
     SchedulingSpec,
     StoredObject,
     Vacancies,
@@ -726,9 +726,9 @@ def _is_named(key: str | None) -> bool:
     return key is not None
 
 
-def _is_leaving(exceptions: Exceptions) -> bool:
+def _is_leaving(exceptions: RarePodFields) -> bool:
     return exceptions.deletion is not None
 
 
-def _is_evicted(exceptions: Exceptions) -> bool:
+def _is_evicted(exceptions: RarePodFields) -> bool:
     return exceptions.disruption is not None

@@ -72,7 +72,7 @@ class Progress(enum.Enum):
     RUNS = enum.auto()
 
 
-class OwnWord(NamedTuple):
+class OperatorStatus(NamedTuple):
     """What the status of a job says. `meaning` is that as a clause. `awaited` is a job that it waits for.
 
     It `is_fault` if waiting does not end it.
@@ -116,7 +116,7 @@ class JobFacts(NamedTuple):
     manager: str = ""
     order: Order | None = None
     minimum_at: FieldPath = ()
-    word: OwnWord | None = None
+    word: OperatorStatus | None = None
     resume: str = ""
     restarts: bool = False
     makes: Mapping[str, int] = {}

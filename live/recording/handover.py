@@ -28,7 +28,7 @@ class SchedulerRole(NamedTuple):
     evicts_others: bool = False
 
 
-class Steering(Protocol):
+class SchedulerHook(Protocol):
     """The part of a scheduler in the turns of a recorder, while it has the lease with `epoch`."""
 
     role: SchedulerRole

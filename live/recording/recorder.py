@@ -38,7 +38,7 @@ from ganger.live.recording.arrivals import (
 )
 from ganger.live.recording.clock_check import ClockCheck
 from ganger.live.recording.gaps import SETTLE_US, SHORTEST_US, Gaps
-from ganger.live.recording.handover import Steering, handed_over, refuse_while_scheduled
+from ganger.live.recording.handover import SchedulerHook, handed_over, refuse_while_scheduled
 from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.live.recording.obstacles import CATCHING_UP, Obstacle, obstacle_of
 from ganger.live.recording.progress import RecorderProgress
@@ -79,7 +79,7 @@ class OtherNamespaces(GangerError):
 class Recorder:
     """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
 
-    With `steering`, that has a part in each turn in place of the advice. A wrong clock is then not waited
+    With `hook`, that has a part in each turn in place of the advice. A wrong clock is then not waited
     for, but raises ClockWrong: another replica may have a right one.
     Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
     """
@@ -91,12 +91,12 @@ class Recorder:
         *,
         namespaces: Sequence[str] = (),
         keep: Keep = "scheduling",
-        steering: Steering | None = None,
+        hook: SchedulerHook | None = None,
         progress: RecorderProgress | None = None,
         clock_check: ClockCheck | None = None,
     ) -> None:
         self.progress = progress or RecorderProgress()
-        self._steering = steering
+        self._hook = hook
         self._cluster = cluster
         self._now = cluster.clock.now
         self._collections = collections_of(client, namespaces)
@@ -123,7 +123,7 @@ class Recorder:
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
         self._unlisted = set(unlisted)
         decided_on = filter(is_decided_on, map(Scope.of, self._collections))
-        self._awaited = frozenset(() if steering is None else decided_on)
+        self._awaited = frozenset(() if hook is None else decided_on)
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted | self._awaited)
         self._sorter = Sorter()
         self._reflectors = Reflectors(
@@ -148,7 +148,7 @@ class Recorder:
 
     def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
         """Record until `stop`. Raises ClusterReplaced, and errors of the store that do not pass."""
-        if facts := handed_over(self._cluster.state, None if self._steering is None else self._steering.role):
+        if facts := handed_over(self._cluster.state, None if self._hook is None else self._hook.role):
             self._facts += facts
             self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
             self._flush()
@@ -184,8 +184,8 @@ class Recorder:
 
     def _take_over(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
         writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, minor=minor)
-        if self._steering is not None:
-            return writer(epoch=self._steering.epoch, reconciler=self._steering.reconciler)
+        if self._hook is not None:
+            return writer(epoch=self._hook.epoch, reconciler=self._hook.reconciler)
         refuse_while_scheduled(self._cluster)
         return writer()
 
@@ -194,8 +194,8 @@ class Recorder:
 
         A scheduler which is new to the record begins with lists: it reads its own Pods by other rules.
         """
-        steering = self._steering
-        if steering is not None and is_decided_on(scope) and handed_over(self._cluster.state, steering.role):
+        hook = self._hook
+        if hook is not None and is_decided_on(scope) and handed_over(self._cluster.state, hook.role):
             return True
         is_declared = (scope.api_group, scope.kind) in DECLARED
         return self._writer.is_outdated(scope.name) or (is_declared and bool(self._newly_listed(scope)))
@@ -225,10 +225,10 @@ class Recorder:
             self._facts += observed.changed_to(ClusterVersion(self._reflectors.minor, "server"))
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
-        if self._steering is None:
+        if self._hook is None:
             self._advise()
         else:
-            self._steer(self._steering, arrivals)
+            self._steer(self._hook, arrivals)
         self._count(arrivals, oldest)
         self._warn()
 
@@ -290,12 +290,12 @@ class Recorder:
             with self.progress.changing() as figures:
                 figures.agreements.update(each.agreement for each in advice)
 
-    def _steer(self, steering: Steering, arrivals: Sequence[Arrival]) -> None:
-        steering.note(arrivals)
+    def _steer(self, hook: SchedulerHook, arrivals: Sequence[Arrival]) -> None:
+        hook.note(arrivals)
         if self._stopped.is_set():
             return
         try:
-            outcome = self._obstacle() or steering.turn(self.add)
+            outcome = self._obstacle() or hook.turn(self.add)
         except self._outages as error:
             outcome = obstacle_of(error)
             self.add(())  # waits for the store, and reads a decision whose answer was lost
@@ -343,7 +343,7 @@ class Recorder:
 
     def _check_clock(self) -> None:
         """A recorder goes on with a wrong clock, and a scheduler ends its term."""
-        if self._steering is None:
+        if self._hook is None:
             self._clock_check.warn()
         elif problem := self._clock_check.problem():
             raise ClockWrong(problem)
@@ -351,7 +351,7 @@ class Recorder:
     @property
     def _outages(self) -> tuple[type[StoreError], ...]:
         """The errors that the loop waits out."""
-        return OUTAGES if self._steering is None else _STORE_OUTAGES
+        return OUTAGES if self._hook is None else _STORE_OUTAGES
 
     def _note_delay(self, cause: GapCause, shortest_us: int) -> None:
         """State a gap of all kinds if the loop was held up for `shortest_us` or longer."""

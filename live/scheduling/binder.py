@@ -15,7 +15,7 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
 from ganger.domain.state.state import State
-from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
 from ganger.live.scheduling.last_check import decision_about, missing_members, node_problem
 from ganger.live.scheduling.pod_requests import BIND, CHECK, PodRequests
@@ -26,24 +26,24 @@ POSITION_ANNOTATION: Final = "ganger.dev/log-position"
 
 _GIVE_UP: Final = "give up"
 
-Prepare: TypeAlias = Callable[[Scene, Pod], Readiness]
+Prepare: TypeAlias = Callable[[TurnContext, Pod], Readiness]
 
 
 class Binder:
-    """The carrier of PodAssumed. `prepare` tells whether a Pod has its volumes and devices."""
+    """The actuator of PodAssumed. `prepare` tells whether a Pod has its volumes and devices."""
 
     def __init__(self, prepare: Prepare) -> None:
         self._prepare = prepare
         self._barriers: list[_Barrier] = []
 
-    def turn(self, scene: Scene) -> Sequence[Payload]:
-        if scene.is_first:
+    def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
+        if turn_context.is_first:
             self.close()
         for barrier in self._barriers:
-            barrier.follow(scene.cluster.state)
+            barrier.follow(turn_context.cluster.state)
         self._barriers = [barrier for barrier in self._barriers if barrier.members]
-        self._barriers += self._new_barriers(scene)
-        return [failed for barrier in self._barriers for failed in barrier.turn(scene, self._prepare)]
+        self._barriers += self._new_barriers(turn_context)
+        return [failed for barrier in self._barriers for failed in barrier.turn(turn_context, self._prepare)]
 
     def close(self) -> None:
         for barrier in self._barriers:
@@ -51,24 +51,24 @@ class Binder:
                 member.requests.cancel()
         self._barriers = []
 
-    def _new_barriers(self, scene: Scene) -> list["_Barrier"]:
-        state = scene.cluster.state
+    def _new_barriers(self, turn_context: TurnContext) -> list["_Barrier"]:
+        state = turn_context.cluster.state
         known = {member.requests.key for barrier in self._barriers for member in barrier.members}
         decisions: dict[tuple[str, int | None], list[Pod]] = {}
         for pod in (state.pods[key] for key in state.assumed if key not in known):
             decisions.setdefault((state.entity_name(pod), pod.assumed), []).append(pod)
         if not decisions:
             return []
-        seen = () if scene.is_first else scene.events
+        seen = () if turn_context.is_first else turn_context.events
         positions = {each.payload.uid: each.position for each in seen if isinstance(each.payload, PodAssumed)}
-        return [_Barrier(scene, entity, pods, positions) for (entity, _), pods in decisions.items()]
+        return [_Barrier(turn_context, entity, pods, positions) for (entity, _), pods in decisions.items()]
 
 
 class _Member:
     """An assumed Pod. `position` is that of its PodAssumed; None if an earlier leader may have bound it."""
 
-    def __init__(self, scene: Scene, pod: Pod, entity: str, position: int | None) -> None:
-        self.requests = PodRequests(scene, pod, entity)
+    def __init__(self, turn_context: TurnContext, pod: Pod, entity: str, position: int | None) -> None:
+        self.requests = PodRequests(turn_context, pod, entity)
         self.node, self.assumed = str(pod.node), pod.assumed
         self.is_ready = self.has_passed = False
         self.failure: str | None = None
@@ -113,36 +113,38 @@ class _Member:
         if not self.is_open:
             self.requests.await_watch(now)
 
-    def ask(self, scene: Scene, *, is_dry: bool) -> None:
+    def ask(self, turn_context: TurnContext, *, is_dry: bool) -> None:
         """Send the next request, if one is due."""
         requests = self.requests
-        if not requests.may_ask(scene.now):
+        if not requests.may_ask(turn_context.now):
             return
         if not self.is_open:
-            requests.read(scene)
+            requests.read(turn_context)
         elif self.failure is not None:
             if self.may_land:
-                self._void_bindings(scene, self.failure)
+                self._void_bindings(turn_context, self.failure)
         elif self._conflict is not None or not (requests.version or is_dry):
-            requests.read(scene)
+            requests.read(turn_context)
         elif not (is_dry and self.has_passed):
-            self._bind(scene, is_dry=is_dry)
+            self._bind(turn_context, is_dry=is_dry)
 
-    def _void_bindings(self, scene: Scene, message: str) -> None:
+    def _void_bindings(self, turn_context: TurnContext, message: str) -> None:
         if not self.requests.version:
-            self.requests.read(scene)
+            self.requests.read(turn_context)
             return
         condition = {"type": "PodScheduled", "status": "False", "reason": SCHEDULER_ERROR, "message": message}
-        self.requests.void_earlier(scene, _GIVE_UP, condition)
+        self.requests.void_earlier(turn_context, _GIVE_UP, condition)
 
-    def _bind(self, scene: Scene, *, is_dry: bool) -> None:
+    def _bind(self, turn_context: TurnContext, *, is_dry: bool) -> None:
         requests = self.requests
         if self._position is None:
-            decided = decision_about(scene.cluster, scene.cluster.state.pods[requests.key], PodAssumed)
+            decided = decision_about(
+                turn_context.cluster, turn_context.cluster.state.pods[requests.key], PodAssumed
+            )
             self._position = 0 if decided is None else decided.position
         self._sent_version = "" if is_dry else requests.version
         annotations = {POSITION_ANNOTATION: str(self._position)} if self._position else {}
-        requests.bind(scene, self.node, annotations, is_dry=is_dry)
+        requests.bind(turn_context, self.node, annotations, is_dry=is_dry)
 
     def _binding_answered(self, answer: ServerAnswer, *, is_dry: bool) -> None:
         if answer.ok:
@@ -161,15 +163,17 @@ class _Member:
 class _Barrier:
     """The Pods that one decision has assumed, for as long as they are."""
 
-    def __init__(self, scene: Scene, entity: str, pods: Sequence[Pod], positions: dict[str, int]) -> None:
-        self.members = [_Member(scene, pod, entity, positions.get(pod.uid)) for pod in pods]
+    def __init__(
+        self, turn_context: TurnContext, entity: str, pods: Sequence[Pod], positions: dict[str, int]
+    ) -> None:
+        self.members = [_Member(turn_context, pod, entity, positions.get(pod.uid)) for pod in pods]
         self._is_passed = False
         self._is_delayed = False
         """Whether a request has failed. The others may then wait long in their lane before they leave."""
-        self._deadline = scene.now + BIND_TIMEOUT_US
+        self._deadline = turn_context.now + BIND_TIMEOUT_US
         self._failure: str | None = None
         if any(member.may_land for member in self.members):
-            self._failure = missing_members(scene.cluster.state, pods)
+            self._failure = missing_members(turn_context.cluster.state, pods)
 
     def follow(self, state: State) -> None:
         """Drop the members that are not assumed any more."""
@@ -187,39 +191,39 @@ class _Barrier:
             member.requests.cancel()
         self.members = left
 
-    def turn(self, scene: Scene, prepare: Prepare) -> list[BindingFailed]:
-        state = scene.cluster.state
+    def turn(self, turn_context: TurnContext, prepare: Prepare) -> list[BindingFailed]:
+        state = turn_context.cluster.state
         for member in self.members:
-            member.take_answer(scene.now)
+            member.take_answer(turn_context.now)
             self._is_delayed |= member.requests.failures > 0
             is_tried = member.is_open and member.failure is None
-            if is_tried and (problem := self._problem(scene, member, prepare)):
+            if is_tried and (problem := self._problem(turn_context, member, prepare)):
                 member.fail(problem)
         if not self._is_passed:
             self._judge(state)
         if self._is_passed or self._failure or all(each.is_ready or each.is_bound for each in self.members):
             for member in self.members:
-                member.ask(scene, is_dry=not self._is_passed)
+                member.ask(turn_context, is_dry=not self._is_passed)
         return list(self._given_up(state))
 
-    def _problem(self, scene: Scene, member: _Member, prepare: Prepare) -> str | None:
+    def _problem(self, turn_context: TurnContext, member: _Member, prepare: Prepare) -> str | None:
         """Why `member` is not to be bound, as far as the State tells."""
-        state = scene.cluster.state
+        state = turn_context.cluster.state
         pod = state.pods[member.requests.key]
         if pod.deletion is not None:
             return f"Pod {pod.key} is being deleted"
         if not (member.is_ready and self._is_passed) and self._failure is None:
-            prepared = prepare(scene, pod)
+            prepared = prepare(turn_context, pod)
             if isinstance(prepared, ClaimsRefused):
                 return prepared.reason
             member.is_ready = isinstance(prepared, ClaimsReady)
-        if scene.now >= self._deadline and (
+        if turn_context.now >= self._deadline and (
             self._is_passed or not member.is_ready or member.requests.failures
         ):
             lacks = "an answer of the API server" if member.is_ready else "its volumes or devices"
             return f"Pod {pod.key} has timed out waiting for {lacks}"
-        may_leave = member.requests.may_ask(scene.now) or (
-            self._is_delayed and bool(scene.events) and member.requests.is_queued
+        may_leave = member.requests.may_ask(turn_context.now) or (
+            self._is_delayed and bool(turn_context.events) and member.requests.is_queued
         )
         is_due = may_leave and (self._is_passed or not member.has_passed)
         return node_problem(state, pod) if is_due else None

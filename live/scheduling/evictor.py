@@ -13,7 +13,7 @@ from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodUpdated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
-from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.disruptions import is_disrupted, is_disrupted_by_others, is_victim
 from ganger.live.scheduling.last_check import decision_about
 from ganger.live.scheduling.pod_requests import PodRequests
@@ -30,7 +30,7 @@ _SPARED: Final = {
 
 
 class Evictor:
-    """The carrier of PodEvicted."""
+    """The actuator of PodEvicted."""
 
     def __init__(self) -> None:
         self._victims: dict[tuple[str, Deletion | None], _Victim] = {}
@@ -38,10 +38,10 @@ class Evictor:
         self._dry_runs: dict[tuple[str, str | None], _DryRun] = {}
         """By uid and nominated node."""
 
-    def turn(self, scene: Scene) -> Sequence[Payload]:
-        if scene.is_first:
+    def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
+        if turn_context.is_first:
             self.close()
-        state = scene.cluster.state
+        state = turn_context.cluster.state
         disrupted = map(state.pods.__getitem__, state.evicted)
         pods = {(pod.uid, pod.deletion): pod for pod in disrupted if is_victim(pod)}
         for name in [name for name in self._victims if name not in pods]:
@@ -50,14 +50,16 @@ class Evictor:
             self.close()
             return ()
         self._victims |= {
-            name: _Victim(scene, pod) for name, pod in pods.items() if name not in self._victims
+            name: _Victim(turn_context, pod) for name, pod in pods.items() if name not in self._victims
         }
-        can_bind = self._check_preemptors(scene)
+        can_bind = self._check_preemptors(turn_context)
         spared = []
         for name, pod in pods.items():
             victim = self._victims[name]
             # Rules 1 could decide on a disrupted Pod of another scheduler without --preempt-others.
-            if victim.turn(scene, can_bind=can_bind.get(victim.preemptor) if state.may_evict(pod) else None):
+            if victim.turn(
+                turn_context, can_bind=can_bind.get(victim.preemptor) if state.may_evict(pod) else None
+            ):
                 del self._victims[name]
                 spared.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
         return spared
@@ -67,86 +69,88 @@ class Evictor:
             victim.requests.cancel()
         self._victims, self._dry_runs = {}, {}
 
-    def _check_preemptors(self, scene: Scene) -> dict[str, bool]:
+    def _check_preemptors(self, turn_context: TurnContext) -> dict[str, bool]:
         """The preemptors that still wait for room, and whether all their nominated Pods can be bound."""
-        state = scene.cluster.state
+        state = turn_context.cluster.state
         preemptors = {victim.preemptor for victim in self._victims.values()}
         before, self._dry_runs = self._dry_runs, {}
         can_bind: dict[str, bool] = {}
         for pod in map(state.pods.__getitem__, state.nominated):
             entity, name = state.entity_name(pod), (pod.uid, pod.nominated)
-            is_tried = pod.deletion is None and state.lane_of(pod, scene.now) not in _NOT_TRIED
+            is_tried = pod.deletion is None and state.lane_of(pod, turn_context.now) not in _NOT_TRIED
             if entity in preemptors and is_tried:
-                dry_run = self._dry_runs[name] = before.get(name) or _DryRun(scene, pod, entity)
-                can_bind[entity] = dry_run.turn(scene) and can_bind.get(entity, True)
+                dry_run = self._dry_runs[name] = before.get(name) or _DryRun(turn_context, pod, entity)
+                can_bind[entity] = dry_run.turn(turn_context) and can_bind.get(entity, True)
         return can_bind
 
 
 class _DryRun:
     """Of a Pod on its nominated node. It is repeated, with a growing pause, until it passes."""
 
-    def __init__(self, scene: Scene, pod: Pod, entity: str) -> None:
-        self._requests = PodRequests(scene, pod, entity)
+    def __init__(self, turn_context: TurnContext, pod: Pod, entity: str) -> None:
+        self._requests = PodRequests(turn_context, pod, entity)
         self._node = str(pod.nominated)
         self._has_passed = False
 
-    def turn(self, scene: Scene) -> bool:
-        if (taken := self._requests.answer(scene.now)) is not None:
+    def turn(self, turn_context: TurnContext) -> bool:
+        if (taken := self._requests.answer(turn_context.now)) is not None:
             self._has_passed = taken[1].ok
-        if not self._has_passed and self._requests.may_ask(scene.now):
-            self._requests.bind(scene, self._node, {}, is_dry=True)
+        if not self._has_passed and self._requests.may_ask(turn_context.now):
+            self._requests.bind(turn_context, self._node, {}, is_dry=True)
         return self._has_passed
 
 
 class _Victim:
-    def __init__(self, scene: Scene, pod: Pod) -> None:
-        decided = decision_about(scene.cluster, pod, PodEvicted)
+    def __init__(self, turn_context: TurnContext, pod: Pod) -> None:
+        decided = decision_about(turn_context.cluster, pod, PodEvicted)
         evicted = None if decided is None else decided.payload
         self.preemptor, self._message = (
             (evicted.preemptor, evicted.message) if isinstance(evicted, PodEvicted) else ("", "")
         )
-        self.requests = PodRequests(scene, pod, self.preemptor)
+        self.requests = PodRequests(turn_context, pod, self.preemptor)
         self.requests.version = ""  # only the server knows whether another has disrupted the Pod before
-        self._is_touched = scene.is_first
+        self._is_touched = turn_context.is_first
         """Whether a write may have been sent, also by an earlier leader."""
         self._is_marked = self._is_marked_by_others = False
 
-    def turn(self, scene: Scene, *, can_bind: bool | None) -> bool:
+    def turn(self, turn_context: TurnContext, *, can_bind: bool | None) -> bool:
         """Take the answer and send the next request. Returns whether the Pod is spared for certain.
 
         `can_bind` is said of the preemptor; None if that no longer waits.
         """
         requests, is_needed = self.requests, can_bind is not None
-        if (taken := requests.answer(scene.now)) is not None:
+        if (taken := requests.answer(turn_context.now)) is not None:
             purpose, answer = taken
             if answer.ok:
                 self._is_marked = is_disrupted(answer.body)
-                self._is_marked_by_others = is_disrupted_by_others(answer.body, scene.cluster.state.schedules)
+                self._is_marked_by_others = is_disrupted_by_others(
+                    answer.body, turn_context.cluster.state.schedules
+                )
             requests.is_leaving |= answer.ok and purpose == _DELETE
             if requests.is_leaving:
-                requests.await_watch(scene.now)
+                requests.await_watch(turn_context.now)
             elif answer.ok and purpose == _SPARE:
                 return True
         if not is_needed and (requests.under_way in (_MARK, _DELETE) or not self._is_touched):
             requests.cancel()
         if not (is_needed or self._is_touched):
             return True
-        if requests.may_ask(scene.now):
+        if requests.may_ask(turn_context.now):
             if not requests.version:
-                requests.read(scene)
+                requests.read(turn_context)
             elif can_bind is not False:
-                self._write(scene, is_needed=is_needed)
+                self._write(turn_context, is_needed=is_needed)
         return False
 
-    def _write(self, scene: Scene, *, is_needed: bool) -> None:
+    def _write(self, turn_context: TurnContext, *, is_needed: bool) -> None:
         requests, self._is_touched = self.requests, True
         if not is_needed:
             kind = _OWN_CONDITION if self._is_marked_by_others else DISRUPTION_TARGET
-            requests.void_earlier(scene, _SPARE, {"type": kind, **_SPARED})
+            requests.void_earlier(turn_context, _SPARE, {"type": kind, **_SPARED})
         elif self._is_marked:
             preconditions = {"uid": requests.uid, "resourceVersion": requests.version}
             options = {"apiVersion": "v1", "kind": "DeleteOptions", "preconditions": preconditions}
-            requests.ask(scene, _DELETE, "DELETE", body=options)
+            requests.ask(turn_context, _DELETE, "DELETE", body=options)
         else:
             condition = {"type": DISRUPTION_TARGET, "status": "True", "reason": PREEMPTED}
-            requests.set_condition(scene, _MARK, {**condition, "message": self._message})
+            requests.set_condition(turn_context, _MARK, {**condition, "message": self._message})

@@ -13,7 +13,7 @@ from typing import Any, Final, Literal
 
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
 
 FIRST_PAUSE_US: Final = SECOND // 10
@@ -33,9 +33,9 @@ log = logging.getLogger("ganger.scheduler")
 class PodRequests:
     """What was asked about `pod`, and what the answers have shown of it."""
 
-    def __init__(self, scene: Scene, pod: Pod, lane: str) -> None:
+    def __init__(self, turn_context: TurnContext, pod: Pod, lane: str) -> None:
         self.key, self.uid = pod.key, pod.uid
-        self.version = scene.version_of("Pod", pod.key)
+        self.version = turn_context.version_of("Pod", pod.key)
         """Empty if the Pod must be read first."""
         self.node: str | None = None
         """Its `spec.nodeName`, if an answer has had one."""
@@ -63,7 +63,7 @@ class PodRequests:
 
     def ask(
         self,
-        scene: Scene,
+        turn_context: TurnContext,
         purpose: str,
         method: Literal["GET", "POST", "PATCH", "DELETE"],
         below: str = "",
@@ -71,12 +71,14 @@ class PodRequests:
     ) -> None:
         """Send a request to the path of the Pod, followed by `below`. `answer` returns `purpose` with it."""
         request = WriteRequest(method, pod_path(self.key) + below, body, urgent=True, lane=self._lane)
-        self._asked = purpose, scene.requests.send(request)
+        self._asked = purpose, turn_context.requests.send(request)
 
-    def read(self, scene: Scene) -> None:
-        self.ask(scene, "read", "GET")
+    def read(self, turn_context: TurnContext) -> None:
+        self.ask(turn_context, "read", "GET")
 
-    def bind(self, scene: Scene, node: str, annotations: Mapping[str, str], *, is_dry: bool) -> None:
+    def bind(
+        self, turn_context: TurnContext, node: str, annotations: Mapping[str, str], *, is_dry: bool
+    ) -> None:
         """The purpose is BIND, or CHECK for a dry run, which holds for any resourceVersion."""
         metadata = {
             "name": self.key.partition("/")[2],
@@ -87,20 +89,24 @@ class PodRequests:
         target = {"kind": "Node", "name": node}
         binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
         purpose, below = (CHECK, "/binding?dryRun=All") if is_dry else (BIND, "/binding")
-        self.ask(scene, purpose, "POST", below, binding)
+        self.ask(turn_context, purpose, "POST", below, binding)
 
-    def set_condition(self, scene: Scene, purpose: str, condition: Mapping[str, str]) -> None:
+    def set_condition(self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]) -> None:
         metadata = {"uid": self.uid, "resourceVersion": self.version}
-        dated = {**condition, "lastTransitionTime": rfc3339(scene.now)}
+        dated = {**condition, "lastTransitionTime": rfc3339(turn_context.now)}
         self.ask(
-            scene, purpose, "PATCH", "/status", {"metadata": metadata, "status": {"conditions": [dated]}}
+            turn_context,
+            purpose,
+            "PATCH",
+            "/status",
+            {"metadata": metadata, "status": {"conditions": [dated]}},
         )
 
-    def void_earlier(self, scene: Scene, purpose: str, condition: Mapping[str, str]) -> None:
+    def void_earlier(self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]) -> None:
         """Set `condition`, so that no earlier request can succeed any more."""
         # A patch that changes nothing keeps the resourceVersion. The Pod cannot have this message already.
         message = f"{condition['message']} (at resourceVersion {self.version})"
-        self.set_condition(scene, purpose, {**condition, "message": message})
+        self.set_condition(turn_context, purpose, {**condition, "message": message})
 
     def answer(self, now: int) -> tuple[str, ServerAnswer] | None:
         """The purpose and the answer of the last request, once. After a failure, the next one must wait."""

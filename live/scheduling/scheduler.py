@@ -24,7 +24,7 @@ from ganger.live.scheduling.leading import Candidate, Lead
 from ganger.live.scheduling.name_lease import NameLease, lease_trial
 from ganger.live.scheduling.requests import RequestPool
 from ganger.live.scheduling.rights import check_rights
-from ganger.live.scheduling.telling import Because, Teller
+from ganger.live.scheduling.status_reporter import Because, StatusReporter
 from ganger.live.scheduling.term import Term
 from ganger.live.scheduling.trials import MAY_BIND, MAY_READ, Trial, binding_trial
 from ganger.live.scheduling.watchdog import TRY_EVERY_S, Watchdog
@@ -60,7 +60,7 @@ class Replica:
         self._clock_check = ClockCheck(cluster, client.server_time)
         self.progress = RecorderProgress()
         self.figures = SchedulerFigures(cluster)
-        self._teller = Teller(self.figures, because)
+        self._reporter = StatusReporter(self.figures, because)
         self._config = config and config.for_scheduler(role.name)
         self._configuring = Configuring(cluster, self._config)
         cluster.is_recording = True
@@ -153,7 +153,7 @@ class Replica:
             stack.callback(name.release)
             stack.enter_context(self._settling(requests))
             term = Term(
-                self._cluster, self._role, lead, requests, name, self._teller, configuring=self._configuring
+                self._cluster, self._role, lead, requests, name, self._reporter, configuring=self._configuring
             )
             stack.callback(term.close)
             self.figures.leads = lead.holds
@@ -163,7 +163,7 @@ class Replica:
                 self._cluster,
                 client,
                 keep=self._keep,
-                steering=term,
+                hook=term,
                 progress=self.progress,
                 clock_check=self._clock_check,
             )

@@ -1,4 +1,4 @@
-"""Decides in the recorder's turn, and gives the carriers theirs."""
+"""Decides in the recorder's turn, and gives the actuators theirs."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -11,36 +11,36 @@ from ganger.live.recording.arrivals import Arrival
 from ganger.live.recording.handover import SchedulerRole
 from ganger.live.recording.obstacles import Obstacle
 from ganger.live.recording.writer import Reconciler
+from ganger.live.scheduling.actuator import Actuator, TurnContext
 from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.carrier import Carrier, Scene
-from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
+from ganger.live.scheduling.claims.claim_actuator import ClaimActuator
 from ganger.live.scheduling.configuring import Configuring
 from ganger.live.scheduling.evictor import Evictor
 from ganger.live.scheduling.leading import Lead
 from ganger.live.scheduling.name_lease import NameLease
 from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
 from ganger.live.scheduling.requests import Requests
-from ganger.live.scheduling.telling import Teller
+from ganger.live.scheduling.status_reporter import StatusReporter
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import LIVE, Decider
 
 _SOONEST_US: Final = SECOND // 200
 
 
-def carriers(teller: Teller) -> list[Carrier]:
-    """New carriers, in the order of their turns."""
-    claims = ClaimCarrier()
+def actuators(reporter: StatusReporter) -> list[Actuator]:
+    """New actuators, in the order of their turns."""
+    claims = ClaimActuator()
     return [
         # Evictions and bindings come before status and Events.
         Evictor(),
         claims,
         Binder(claims.prepare),
-        teller,
+        reporter,
     ]
 
 
 class Term:
-    """The decisions and the carriers of a replica, for as long as it has `lead`."""
+    """The decisions and the actuators of a replica, for as long as it has `lead`."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class Term:
         lead: Lead,
         requests: Requests,
         name: NameLease,
-        teller: Teller,
+        reporter: StatusReporter,
         *,
         configuring: Configuring,
     ) -> None:
@@ -61,19 +61,19 @@ class Term:
         self._requests = requests
         self._name = name
         self._configuring = configuring
-        self._figures = teller.figures
-        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=teller.figures.timed)
+        self._figures = reporter.figures
+        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=reporter.figures.timed)
         self._versions = ResourceVersions()
-        self._carriers = carriers(teller)
+        self._actuators = actuators(reporter)
         self._news: dict[int, list[Event]] = {}
-        """By the number of each carrier that has had a turn: the events since then."""
+        """By the number of each actuator that has had a turn: the events since then."""
         cluster.listen(self._hear)
 
     def close(self) -> None:
         """No turn follows."""
         self._cluster.unlisten(self._hear)
-        for carrier in self._carriers:
-            carrier.close()
+        for actuator in self._actuators:
+            actuator.close()
 
     def note(self, arrivals: Sequence[Arrival]) -> None:
         """Take note of what was just written. Raises StaleEpoch and NameTaken."""
@@ -83,7 +83,7 @@ class Term:
             self._name.keep(self._cluster.state.config)
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
-        """Decide what is due, and let the carriers act. Returns the seconds until more is due, or why not."""
+        """Decide what is due, and run the actuators. Returns the seconds until more is due, or why not."""
         if obstacle := self._lead.obstacle() or self._name.obstacle():
             return obstacle
         cluster = self._cluster
@@ -94,13 +94,15 @@ class Term:
         with cluster.lock:
             began = cluster.position
             self._decider.decide_due()
-        for number, carrier in enumerate(self._carriers):
+        for number, actuator in enumerate(self._actuators):
             if obstacle := self._lead.obstacle():
                 return obstacle
             with cluster.lock:
                 events, is_first = self._news.get(number, []), number not in self._news
                 now = cluster.clock.now()
-                facts = carrier.turn(Scene(cluster, now, events, is_first, self._versions.of, self._requests))
+                facts = actuator.turn(
+                    TurnContext(cluster, now, events, is_first, self._versions.of, self._requests)
+                )
                 self._news[number] = []
             if facts:
                 commit(facts)

@@ -22,7 +22,7 @@ from ganger.live.advising.unread_objects import is_list
 from ganger.queries.disagreements.plain_manifests import Manifest
 from ganger.queries.disagreements.smallest_example import smallest_example
 from ganger.queries.times.moments import Moment
-from ganger.queries.why.trial.second_opinion import SecondOpinion
+from ganger.queries.why.trial.dry_run_scheduler import DryRunScheduler
 from ganger.queries.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.object_views import record_of
@@ -166,7 +166,7 @@ def _refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str]
     if unjudged_reasons_for(state, pods, messages_about(cluster, later, record)):
         return None
     soon = state if advice.listed else _state_at_time(cluster, advice.at + SECOND)
-    if SecondOpinion(cluster, advice.entity, advice.at).refused(soon, refusal, listed=advice.listed):
+    if DryRunScheduler(cluster, advice.entity, advice.at).refused(soon, refusal, listed=advice.listed):
         return None
     return refusal.words.scheduler, refusal.words.message
 

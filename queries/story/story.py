@@ -117,7 +117,7 @@ class _Past:
 
 
 def _cause_in(findings: list[Finding]) -> Finding | None:
-    return next((each for each in findings if each.holds), None)
+    return next((each for each in findings if each.is_blocking), None)
 
 
 def _item(step: Step, past: _Past, audience: Audience) -> StoryItem:

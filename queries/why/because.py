@@ -15,7 +15,7 @@ def because(cluster: Cluster, subject: str, now: int) -> str:
     """
     ref = Ref.of(subject)
     headline = next(
-        (each for each in findings_of(Case(cluster, cluster.state, now, ref)) if each.holds), None
+        (each for each in findings_of(Case(cluster, cluster.state, now, ref)) if each.is_blocking), None
     )
     if headline is None:
         return ""

@@ -4,12 +4,12 @@ from functools import cached_property
 
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.state.reducer import given_back
+from ganger.domain.state.reducer import as_observed_only
 from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.told_cause import with_told_cause
 from ganger.queries.why.equal_jobs import EqualJobs
-from ganger.queries.why.trial.second_opinion import SharedCopy
+from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
 from ganger.worker.cluster import Cluster
 
 
@@ -31,4 +31,4 @@ class ManyJobs:
 
     @cached_property
     def _given_back(self) -> "ManyJobs":
-        return ManyJobs(self._cluster, given_back(self._state), self._now)
+        return ManyJobs(self._cluster, as_observed_only(self._state), self._now)

@@ -26,7 +26,7 @@ from ganger.queries.why.answer.waiting_advice import with_waiting_advice
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.remedies.proving import HelpKeeper, with_remedies
-from ganger.queries.why.trial.second_opinion import entity_of
+from ganger.queries.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -143,7 +143,7 @@ def _about_job(case: Case, budget: _Budget) -> Conclusions:
     if deleted is None or began is None or began.position <= cluster.log.begins_after():
         return now
     before = _checked(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
-    now = replace(now, findings=(*(each for each in before.findings if each.holds), deleted))
+    now = replace(now, findings=(*(each for each in before.findings if each.is_blocking), deleted))
     if case.record is not None:
         return now
     status = replace(now.status, verdict=VerdictKind.DELETED, since=rfc3339_micro(began.at))

@@ -5,7 +5,7 @@ from itertools import islice
 from typing import Final
 
 from ganger.queries.waiting.held_gangs import held_gangs
-from ganger.queries.why.trial.second_opinion import SecondOpinion
+from ganger.queries.why.trial.dry_run_scheduler import DryRunScheduler
 from ganger.queries.why.trial.unknown_room import why_unknown
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart
@@ -59,7 +59,7 @@ def _room(fork: Fork, subject: str) -> tuple[str, str]:
     """The `room` for a group, and why that is `unknown`."""
     group = fork.state.group_of(subject)
     assert group is not None
-    asked = SecondOpinion(fork.cluster, subject, fork.clock.now(), admitted=True)
+    asked = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
     opinion = asked.on(fork.state)
     unknown = why_unknown(fork.cluster, fork.state, group, opinion)
     return "" if unknown or opinion is None or opinion.refuses else opinion.room, unknown

@@ -107,7 +107,7 @@ class Submission(NamedTuple):
                 findings = [each for each in findings if not each.needs_change or each.code == _NO_SCHEDULER]
             elif case.job.pods and not any(each.needs_change for each in findings):
                 late = (each for each in findings_of(case) if each.stage not in _EARLY)
-                findings = [*findings, *(each for each in late if each.holds)]
+                findings = [*findings, *(each for each in late if each.is_blocking)]
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
         doubts = (audience.text(joined(each.clauses, "; ")) for each in findings if doubts_placement(each))

@@ -6,7 +6,7 @@ doubles its backoff, which decides who gets the next free node. But a run reads 
 
 So an entity is only moved in the queue (`repeat_refusal`) if both of these hold:
 
-- It lacks room even if it preempts all that it may (`Places`). Other filters can only take room away.
+- It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
 - A refusal would be the only effect of the attempt (`_can_only_be_refused`).
 
 Every other attempt is made. A test compares the bindings with those of the plain Worker.
@@ -15,8 +15,8 @@ Every other attempt is made. A test compares the bindings with those of the plai
 from collections.abc import Callable, Sequence
 from functools import cache
 
+from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.places import Places
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, LastOutcome
@@ -59,8 +59,10 @@ class SkippingWorker(Worker):
 
 
 def _bound(state: State) -> Callable[[Demand], bool]:
-    """`Places.may_fit`, which keeps its answers until a node or a Pod on a node changes."""
-    return state.remembered(_bound, tuple(state.queue.last_changes), lambda: cache(Places(state).may_fit))
+    """`CapacityBound.may_fit`, which keeps its answers until a node or a Pod on a node changes."""
+    return state.remembered(
+        _bound, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit)
+    )
 
 
 def _skip(state: State, entity: Entity, may_fit: Callable[[Demand], bool], now: int) -> bool:

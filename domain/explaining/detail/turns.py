@@ -13,7 +13,7 @@ from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
     Placed,
-    give_up,
+    forget_assumed,
     inside,
     try_tree,
 )
@@ -104,7 +104,7 @@ def turns_refused(outcome: GroupOutcome, usage: NodeUsage, where: str | None) ->
         if child.succeeded:
             kept += child.placed
             _put(child.placed, inner)
-    give_up(kept, inner)
+    forget_assumed(kept, inner)
 
 
 def _turns_of_leaf(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
@@ -113,7 +113,7 @@ def _turns_of_leaf(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -
         yield TriedPod(placed.pod, placed.shape, usage, where, placed.node)
         _put([placed], usage)
     yield from _misfits(outcome, len(outcome.placed), usage, where)
-    give_up(outcome.placed, usage)
+    forget_assumed(outcome.placed, usage)
 
 
 def _misfits(outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:

@@ -20,9 +20,9 @@ from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import Rows, Whole
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast, cache_by_node
-from ganger.domain.scheduling.gpu.reservation import Share
+from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import Placed, give_up, run_tree
+from ganger.domain.scheduling.group_tree import Placed, forget_assumed, run_tree
 from ganger.domain.scheduling.reprieve import remove_units, restore_units
 from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
 from ganger.domain.state.objects import Pod
@@ -50,7 +50,7 @@ def by_count(state: State, shape: PodShape) -> PodShape:
 
 def soonest_for_shape(
     state: State, usage: NodeUsage, wanted: Wanted, domains: Iterable[Rows] | None = None
-) -> list[Share]:
+) -> list[NodeReservation]:
     """Room for what is `wanted`, all in one of `domains`; empty if there would never be enough."""
     return shares_for_shape(Forecast(state, state.at), usage, wanted, domains)[0]
 
@@ -61,7 +61,7 @@ def shares_for_shape(
     wanted: Wanted,
     domains: Iterable[Rows] | None,
     among: Collection[str] | None = None,
-) -> tuple[list[Share], int]:
+) -> tuple[list[NodeReservation], int]:
     """The same with its expected end. Nodes that are not `among` the given ones count only if they have room.
 
     Of the nodes that have room no later than the last one needed, it takes those with the fewest free GPUs.
@@ -92,7 +92,7 @@ def shares_for_shape(
                 chosen = first_for_all(in_time, free[in_time] + np.array(just_taken))
             choices.append((end, int(free[chosen].sum()), chosen.tolist()))
     end, _, best = min(choices, default=(NEVER, 0, []))
-    return [Share(usage.names[row], wanted.shape, int(pods[row])) for row in best], end
+    return [NodeReservation(usage.names[row], wanted.shape, int(pods[row])) for row in best], end
 
 
 def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
@@ -172,7 +172,7 @@ def places_for_tree(
         change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
         gone = count
         outcome = run_tree(root, usage)
-        give_up(placed := outcome.placed if outcome.succeeded else [], usage)
+        forget_assumed(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
     if not placed_without(len(ending)):
@@ -181,7 +181,7 @@ def places_for_tree(
     return placed_without(fewest), ends[fewest]
 
 
-def in_the_way(state: State, gang: str, shares: Iterable[Share]) -> dict[str, list[Pod]]:
+def in_the_way(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:
     """For each node of `shares`, the Pods that must end before there is room; none if there is."""
     found = Forecast(state, state.at).in_the_way(gang, shares)
     return {node: [state.pods[each.pod.key] for each in endings] for node, endings in found.items()}

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import LATEST
-from ganger.domain.scheduling.gpu.reservation import Share
+from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.state.deadlines import deadline_of, limits_revision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -77,11 +77,11 @@ class Forecast:
         name, endings = self.state.entity_name, self.of_node(node).endings
         return [each for each in endings if not each.pod.group or each.pod.deletion or name(each.pod) != gang]
 
-    def in_the_way(self, gang: str, shares: Iterable[Share]) -> dict[str, list[Ending]]:
+    def in_the_way(self, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Ending]]:
         """For each node of `shares`, the Pods that must end before there is room; none if there is."""
         return {node: self._drain(node, gang, asked)[0] for node, asked in _asked(shares).items()}
 
-    def will_have_room(self, gang: str, shares: Iterable[Share]) -> bool:
+    def will_have_room(self, gang: str, shares: Iterable[NodeReservation]) -> bool:
         return all(self._drain(node, gang, asked)[1] for node, asked in _asked(shares).items())
 
     def _drain(self, node: str, gang: str, asked: dict[str, int]) -> tuple[list[Ending], bool]:
@@ -115,7 +115,7 @@ class Forecast:
         return NodeForecast(endings, now, until, state.nodes.free(node), {})
 
 
-def _asked(shares: Iterable[Share]) -> dict[str, dict[str, int]]:
+def _asked(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:
     by_node: dict[str, dict[str, int]] = {}
     for node, shape, pods in shares:
         asked = by_node.setdefault(node, {})

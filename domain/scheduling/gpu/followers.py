@@ -12,11 +12,11 @@ from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.gating import leaders_are_enough
-from ganger.domain.state.objects import Exceptions, Followers, Group, Pod
+from ganger.domain.state.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.state.state import State
 
 
-def crews_of(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
+def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
     """Each of the pending `members` with its followers, as a gang of its own."""
     crews = []
     for leader, seen in members:
@@ -32,7 +32,7 @@ def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) ->
     """The `pending` Pods of `group`, and those that are tried with them."""
     if group is None or not leaders_are_enough(state, group):
         return list(pending)
-    return [pod for crew in crews_of(state, group, shaped(state, pending)) for pod, _ in crew.members]
+    return [pod for crew in leader_subgroups(state, group, shaped(state, pending)) for pod, _ in crew.members]
 
 
 def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
@@ -41,4 +41,4 @@ def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
     if followers.spec is not None:
         spec = replace(spec, shape=replace(followers.spec.shape, peer=spec.shape.peer, spread=()))
     spec = replace(spec, volumes=None, entries=(), extended=())
-    return replace(leader, key=f"{leader.key}+{number + 1}", spec=spec, exceptions=Exceptions())
+    return replace(leader, key=f"{leader.key}+{number + 1}", spec=spec, exceptions=RarePodFields())

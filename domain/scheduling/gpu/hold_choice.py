@@ -25,7 +25,7 @@ from ganger.domain.scheduling.gpu.draining import (
 )
 from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
 from ganger.domain.scheduling.gpu.preparing import prepared
-from ganger.domain.scheduling.gpu.reservation import Share, reserve
+from ganger.domain.scheduling.gpu.reservation import NodeReservation, reserve
 from ganger.domain.scheduling.gpu.suitable_devices import leave_out_gpus, with_wrong_gpus
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
@@ -51,7 +51,7 @@ class Candidate:
     `eligible` are the nodes on which one of its Pods could be if they were empty.
     """
 
-    def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[Share] = ()) -> None:
+    def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
         state = forecast.state
         self._forecast, self._entity, self._kept = forecast, entity, kept
         self._choices: dict[tuple[str, ...] | None, Choice] = {}
@@ -69,7 +69,7 @@ class Candidate:
                 mask &= usage.allocatable[column] >= amount
             self.eligible |= mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
 
-    def again(self, forecast: Forecast, kept: Sequence[Share]) -> "Candidate | None":
+    def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":
         """This entity with another forecast for the same nodes. None if its shapes may have changed."""
         if self._config is not forecast.state.config or not self._is_plain():
             return None
@@ -153,14 +153,16 @@ def end_of(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> int:
     return max(ends, default=HAS_ROOM)
 
 
-def shares_of(state: State, room: Iterable[HeldRoom]) -> Iterator[Share]:
+def shares_of(state: State, room: Iterable[HeldRoom]) -> Iterator[NodeReservation]:
     """Nodes and Pods that are gone are left out. The next decision then chooses the room again."""
     for each in room:
         if (pod := state.pods.get(each.pod)) is not None and each.node in state.nodes:
             group = state.groups.get(pod.group or "") if each.followers else None
             followers = None if group is None else group.followers_of(pod)
             shape = followers.spec.shape if followers and followers.spec else state.shape_of(pod)
-            yield Share(each.node, shape if shape.peer is None else replace(shape, peer=None), each.pods)
+            yield NodeReservation(
+                each.node, shape if shape.peer is None else replace(shape, peer=None), each.pods
+            )
 
 
 def _is_counted(state: State, pod: Pod) -> bool:

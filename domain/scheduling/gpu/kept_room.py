@@ -17,7 +17,7 @@ from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, Share, reserve
+from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.objects import Group, Pod, Vacancy
 from ganger.domain.state.services import replicas_of
@@ -44,7 +44,7 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     for job in _expecting(state):
         entity = state.queue.entities.get(job.subject)
         waits = entity is not None and entity.hold is None
-        shares: list[Share] = []
+        shares: list[NodeReservation] = []
         elsewhere: Counter[PodShape] = Counter()
         kept: list[tuple[int, int | None, Purpose]] = []
         for each in job.vacancies:
@@ -55,7 +55,7 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             if until is None or now < until:
                 kept.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
                 if is_there:
-                    shares.append(Share(node, each.shape, 1))
+                    shares.append(NodeReservation(node, each.shape, 1))
                 else:
                     elsewhere[each.shape] += 1
         if elsewhere:
@@ -70,7 +70,7 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     return found
 
 
-def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[Share]:
+def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
     """What preemption frees for Pods that do not exist, and so cannot be nominated as their leader is."""
     followers = followers_beside(state, nominated, str(nominated.nominated), state.at)
     if not followers:
@@ -134,15 +134,17 @@ def _running(state: State, root: Group) -> list[Pod]:
 
 
 def _elsewhere(
-    state: State, job: _Expecting, wanted: Counter[PodShape], taken: Sequence[Share]
-) -> list[Share]:
+    state: State, job: _Expecting, wanted: Counter[PodShape], taken: Sequence[NodeReservation]
+) -> list[NodeReservation]:
     running = [] if job.root is None else _running(state, job.root)
     usage = state.nodes.for_cycle(state.profile_for(running))
     own = {job.subject, *job.successors}
     nominated = (pod for pod in reserving(state, job.priority, ()) if state.entity_name(pod) not in own)
-    reserve(usage, [*taken, *(Share(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)])
+    reserve(
+        usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
+    )
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
-    shares: list[Share] = []
+    shares: list[NodeReservation] = []
     for shape, count in wanted.items():
         found = soonest_for_shape(state, usage, Wanted(job.subject, shape, count, 0), domains)
         reserve(usage, found)

@@ -8,7 +8,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 
 
-class Share(NamedTuple):
+class NodeReservation(NamedTuple):
     """Room for `pods` Pods of `shape` on `node`."""
 
     node: str
@@ -32,7 +32,7 @@ class Reservation(NamedTuple):
     entity: str
     priority: int
     purpose: Purpose
-    shares: tuple[Share, ...]
+    shares: tuple[NodeReservation, ...]
     since_us: int
     until_us: int | None = None
     held_since_us: int | None = None
@@ -51,7 +51,7 @@ class Reservation(NamedTuple):
         return tuple(sorted({share.node for share in self.shares}))
 
 
-def reserve(usage: NodeUsage, shares: Iterable[Share]) -> None:
+def reserve(usage: NodeUsage, shares: Iterable[NodeReservation]) -> None:
     rows: dict[PodShape, dict[int, int]] = {}
     for node, shape, pods in shares:
         counts, row = rows.setdefault(shape, {}), usage.columns.row[node]

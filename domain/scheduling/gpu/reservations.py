@@ -37,7 +37,7 @@ def next_timer(state: State, now: int) -> int | None:
     return min((at for at in timers if at > now), default=None)
 
 
-def against(state: State, name: str, priority: int, now: int) -> list[Reservation]:
+def reservations_blocking(state: State, name: str, priority: int, now: int) -> list[Reservation]:
     """The reservations that the entity `name` of `priority` must respect."""
     return [
         each for each in reservations(state, now) if name not in each.entities and each.priority >= priority
@@ -52,7 +52,7 @@ def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
         other._replace(shares=tuple(share for share in other.shares if share.node not in kept))
         if kept and other.purpose is Purpose.LONG_WAIT
         else other
-        for other in against(state, entity.name, entity.priority, now)
+        for other in reservations_blocking(state, entity.name, entity.priority, now)
         if not (other.purpose is Purpose.LONG_WAIT and is_exempt(state, entity, other, now))
     ]
 

@@ -7,7 +7,7 @@ not logged.
 To try every refused entity after every event would be slow. Two shortcuts leave the result as it is:
 
 - Entities with the same demand stand in one line. If the nodes cannot have enough Pods of that demand
-  (`Places`), the whole line is skipped, until capacity is freed or a reservation changes. If only
+  (`CapacityBound`), the whole line is skipped, until capacity is freed or a reservation changes. If only
   a hold is in the way, the entities of the line that may backfill are still tried.
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
@@ -15,13 +15,13 @@ To try every refused entity after every event would be slow. Two shortcuts leave
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from heapq import merge
 
+from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.holds import is_exempt
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
-from ganger.domain.scheduling.places import Places
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.refused import Demand, Line
@@ -112,7 +112,7 @@ def _exempt_from_a_hold(state: State, lines: Iterable[Line], now: int) -> Iterat
 
 
 class _Capacity:
-    """`Places`, with a memory of the demands that cannot be met until capacity is freed."""
+    """`CapacityBound`, with a memory of the demands that cannot be met until capacity is freed."""
 
     def __init__(self, state: State, now: int) -> None:
         reserved, released = _timed_rules(state, now)
@@ -120,14 +120,16 @@ class _Capacity:
         stamp = state.queue.last_changes[ChangeKind.FREED], room, released
         self._unmet: set[tuple[Demand, str | None, bool]] = state.remembered(_Capacity, stamp, set)
         self._state, self._now = state, now
-        self._places: dict[tuple[str | None, bool], Places] = {}
+        self._places: dict[tuple[str | None, bool], CapacityBound] = {}
 
     def may_fit(self, demand: Demand | None, holder: str | None = None, *, backfills: bool = False) -> bool:
         """Without a demand, only an attempt can tell."""
         if demand is None or (demand, holder, backfills) in self._unmet:
             return demand is None
         if (holder, backfills) not in self._places:
-            self._places[holder, backfills] = Places(self._state, self._now, holder, backfills=backfills)
+            self._places[holder, backfills] = CapacityBound(
+                self._state, self._now, holder, backfills=backfills
+            )
         if self._places[holder, backfills].may_fit(demand):
             return True
         self._unmet.add((demand, holder, backfills))

@@ -6,7 +6,7 @@ from typing import Any
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
-from ganger.domain.state.queue import Hold, Lane
+from ganger.domain.state.queue import Lane, QueueGate
 from ganger.domain.volumes.needs import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
@@ -18,7 +18,7 @@ class ClaimIndex:
         self._pods_on: dict[str, dict[str, VolumeNeeds]] = {}
         self._users: dict[str, dict[str, None]] = {}
         self.cluster = ClaimCluster(volumes, devices, self._pods_on, self._users)
-        self.held: dict[str, Hold] = {}
+        self.held: dict[str, QueueGate] = {}
         """The pending Pods that PreEnqueue holds back."""
         self._named_by: dict[str, tuple[str, ...]] = {}
         self._pending: dict[str, dict[str, None]] = {}
@@ -53,7 +53,7 @@ class ClaimIndex:
             self._pending.setdefault(claim, {})[pod.key] = None
         for plugin in claim_plugins(profile):
             if (text := plugin.pre_enqueue(pod, self.cluster)) is not None:
-                self.held.setdefault(pod.key, Hold(Lane.GATED, plugin.name, text))
+                self.held.setdefault(pod.key, QueueGate(Lane.GATED, plugin.name, text))
 
     def remove_pending(self, pod: str) -> None:
         self.held.pop(pod, None)

@@ -33,12 +33,12 @@ from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.state.objects import (
     AlphaOrigin,
     Condition,
-    Exceptions,
     Followers,
     Group,
     GroupClaims,
     Pod,
     Rack,
+    RarePodFields,
     SchedulingSpec,
 )
 
@@ -183,7 +183,7 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     attempts: Distinct[int]
     generations: Distinct[int]
     conditions: Distinct[Condition | None]
-    exceptions: Distinct[Exceptions]
+    exceptions: Distinct[RarePodFields]
 
     @classmethod
     def of(cls, pods: Sequence[Pod]) -> "PodColumns":

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.reader import JobFacts, OwnWord, Progress
+from ganger.live.jobs.reader import JobFacts, OperatorStatus, Progress
 from ganger.live.jobs.readers.general import GeneralReader
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 
@@ -56,10 +56,10 @@ class WorkflowReader(GeneralReader):
         locks = (each.text(lock) for lock in _LOCKS for each in held.at(lock).each("holding"))
         return super().facts(manifest)._replace(locks=tuple(locks))
 
-    def _word(self, status: Section) -> OwnWord | None:
+    def _word(self, status: Section) -> OperatorStatus | None:
         steps = status.at("nodes")
         step = next((each for each in map(steps.at, sorted(steps.fields)) if _waits(each.fields)), None)
         if step is None:
             return None
         said = step.quoted(self.controller, "Pending", step.text("message"), "startedAt")
-        return OwnWord(Progress.WAITS, "one of its steps is pending, and has no Pod", said)
+        return OperatorStatus(Progress.WAITS, "one of its steps is pending, and has no Pod", said)

@@ -9,7 +9,15 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import JOB_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, OwnWord, PodRole, Progress, is_active
+from ganger.live.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    OperatorStatus,
+    PodRole,
+    Progress,
+    is_active,
+)
 from ganger.live.read_kinds.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
 JOB_SPEC: Final = fields(
@@ -60,7 +68,7 @@ class BatchJobReader(JobReader):
         number = pods_at_once(spec, status.number("succeeded", 0), _given_up(status))
         suspended = spec.if_true("suspend")
         manager, ready = spec.manager("kubernetes.io/job-controller"), status.number("ready", 0)
-        runs = OwnWord(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
+        runs = OperatorStatus(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
         return JobFacts(
             (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
             suspended=suspended,

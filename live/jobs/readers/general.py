@@ -10,7 +10,15 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, OwnWord, PodRole, Progress, is_active
+from ganger.live.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    OperatorStatus,
+    PodRole,
+    Progress,
+    is_active,
+)
 from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 
 _KEPT: Final = fields(
@@ -49,7 +57,7 @@ class GeneralReader(JobReader):
         succeeded = said if phase in _SUCCEEDED else status.condition(self.controller, *_SUCCEEDED)
         suspended = spec.if_true("suspend") or spec.at("runPolicy").if_true("suspend")
         if word is None and phase in _WAITING and said.message:
-            word = OwnWord(Progress.WAITS, f"its phase is {phase}", said)
+            word = OperatorStatus(Progress.WAITS, f"its phase is {phase}", said)
         return JobFacts(
             (PodRole("main", 0, None),),
             suspended=suspended,
@@ -58,18 +66,18 @@ class GeneralReader(JobReader):
             word=word,
         )
 
-    def _word(self, status: Section) -> OwnWord | None:
+    def _word(self, status: Section) -> OperatorStatus | None:
         """A condition that tells of a fault; else one which says that the job is not ready."""
         unready = None
         for each in status.each("conditions"):
             name, value, reason = each.text("type"), each.text("status"), each.text("reason")
             said = each.quoted(self.controller, reason or name, each.text("message"))
             if value == "True" if _FAULT.search(name) else value == "False" and _FAULT.search(reason):
-                return OwnWord(
+                return OperatorStatus(
                     Progress.WAITS, "a condition in its status tells of a fault", said, is_fault=True
                 )
             if value == "False" and name in _WELL and unready is None:
-                unready = OwnWord(Progress.WAITS_FOR_READY, f"its condition {name} is False", said)
+                unready = OperatorStatus(Progress.WAITS_FOR_READY, f"its condition {name} is False", said)
         return unready
 
     def missing(

@@ -8,7 +8,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import dotted, sections_of
 from ganger.live.jobs.owners import TRAINING_JOB_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, Order, OwnWord, PodRole, Progress
+from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
 from ganger.live.read_kinds.declaration import CONDITIONS, Fields, ReadKind, Value, fields
 
 _REPLICAS: Final[Fields] = {"*": fields("replicas restartPolicy", template=Value.POD_TEMPLATE)}
@@ -61,7 +61,7 @@ class _ReplicaSpecsReader(JobReader):
             failed=status.condition(self.controller, "Failed"),
             deadline=None if suspended else policy.deadline(status.time("startTime")),
             manager=manager,
-            word=OwnWord(Progress.RUNS, "its condition Running is True") if runs else None,
+            word=OperatorStatus(Progress.RUNS, "its condition Running is True") if runs else None,
             order=Order(rule, ("Launcher", "launcher"), "without launcherCreationPolicy")
             if is_ordered
             else None,

@@ -12,8 +12,8 @@ from ganger.live.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
+    OperatorStatus,
     Order,
-    OwnWord,
     PodRole,
     Progress,
     is_active,
@@ -110,27 +110,29 @@ def _least_pods(spec: Section) -> int:
     return 1 + sum(each.number("minReplicas", 0) * each.number("numOfHosts", 1) for each in groups)
 
 
-def _word(manifest: Mapping[str, Any]) -> OwnWord | None:
+def _word(manifest: Mapping[str, Any]) -> OperatorStatus | None:
     """Of a RayJob. Source: KubeRay 1.7, rayjob_controller.go."""
     _, spec, status = sections_of(manifest)
     stage, cluster = status.text("jobDeploymentStatus"), status.text("rayClusterName")
     if stage == "Running" and status.text("jobStatus") == "RUNNING":
-        return OwnWord(Progress.RUNS, "its jobStatus is RUNNING")
+        return OperatorStatus(Progress.RUNS, "its jobStatus is RUNNING")
     if stage == "Running" and status.text("jobStatus") == "PENDING":
         meaning = (
             "its jobStatus is PENDING: Ray sets up its runtime_env, or lacks resources for its entrypoint"
         )
         said = status.quoted("kuberay-operator", "PENDING", status.text("message"), "startTime")
-        return OwnWord(Progress.WAITS, meaning, said if said.message else None)
+        return OperatorStatus(Progress.WAITS, meaning, said if said.message else None)
     if stage == "Waiting":
-        return OwnWord(Progress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId")
+        return OperatorStatus(
+            Progress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId"
+        )
     if stage != "Initializing":
         return None
     meaning = "it is Initializing, and is submitted only when all Pods of its RayCluster are ready"
     if cluster and "rayClusterSpec" not in spec.fields:
         namespace = Section(manifest).at("metadata").text("namespace")
-        return OwnWord(Progress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
-    return OwnWord(Progress.WAITS_FOR_READY, meaning)
+        return OperatorStatus(Progress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
+    return OperatorStatus(Progress.WAITS_FOR_READY, meaning)
 
 
 class RayClusterReader(JobReader):

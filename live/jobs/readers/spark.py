@@ -11,7 +11,7 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import SPARK_NAME
-from ganger.live.jobs.reader import JobFacts, JobReader, Order, OwnWord, PodRole, Progress
+from ganger.live.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
 
@@ -90,7 +90,7 @@ class SparkApplicationReader(JobReader):
             succeeded=said if state in ("COMPLETED", "SUCCEEDING") else None,
             failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried else None,
             order=Order("the driver makes the executors when it runs", ("executor",)),
-            word=OwnWord(Progress.WAITS, retry, said) if is_retried else None,
+            word=OperatorStatus(Progress.WAITS, retry, said) if is_retried else None,
         )
 
 

@@ -78,7 +78,7 @@ def _comparison(case: Case, findings: Sequence[Finding], *, is_quota_judged: boo
     """Of Pods before another scheduler, `agrees` is about their placement. Else it is about the headline."""
     unit = case.unit
     if unit is None or unit.standing is Standing.DONE:
-        headline = next((each for each in findings if each.holds), None)
+        headline = next((each for each in findings if each.is_blocking), None)
         if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
             return Comparison()
         return Comparison(headline.sentence, headline.agrees)

@@ -77,7 +77,7 @@ def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
     """The findings, the headline first; none if nothing is in the way of what was asked about."""
     if answer.job is not None:
         return () if answer.started else answer.findings
-    is_held = any(each.holds or each.doubts_start for each in answer.findings)
+    is_held = any(each.is_blocking or each.doubts_start for each in answer.findings)
     return answer.findings if is_held or _waits(answer) else ()
 
 

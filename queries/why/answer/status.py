@@ -55,7 +55,7 @@ def first_of(findings: Sequence[Finding], *codes: str) -> Finding | None:
 
 def _at_another_stage(case: Case, status: Status, analysis: Analysis, findings: Sequence[Finding]) -> Status:
     """No Pod waits for a node. What holds it all the same is at an earlier or a later stage."""
-    headline = next((each for each in findings if each.holds), None)
+    headline = next((each for each in findings if each.is_blocking), None)
     if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
         return status
     notes = () if case.record is None else status.notes

@@ -13,7 +13,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.reducer import given_back
+from ganger.domain.state.reducer import as_observed_only
 from ganger.domain.state.state import State
 from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.live.creation.job_events import events_of_job
@@ -23,7 +23,7 @@ from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
-from ganger.queries.why.trial.second_opinion import SharedCopy
+from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
 from ganger.queries.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -97,7 +97,7 @@ class Case:
 
     def for_its_scheduler(self) -> "Case":
         """The Case that can judge the job: the queue of `ganger schedule` lacks the Pods of others."""
-        return replace(self, state=given_back(self.state)) if self.waits_for_other_schedulers else self
+        return replace(self, state=as_observed_only(self.state)) if self.waits_for_other_schedulers else self
 
     def once(self, compute: Callable[["Case"], T]) -> T:
         """`compute(self)`, for what several checks need. It is computed at the first call."""

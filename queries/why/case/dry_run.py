@@ -21,7 +21,7 @@ from ganger.live.advising.unread_objects import unread_nodes, was_read
 from ganger.queries.past.past_cluster import PastCluster
 from ganger.queries.why.case.pending_pods import PendingPods
 from ganger.queries.why.case.reported import Reported
-from ganger.queries.why.trial.second_opinion import Opinion, SecondOpinion, SharedCopy
+from ganger.queries.why.trial.dry_run_scheduler import DryRunScheduler, Opinion, SharedCopy
 
 
 class Doubt(NamedTuple):
@@ -39,9 +39,9 @@ class DryRun:
         self.cluster, self.state, self.group = unit.cluster, unit.state, unit.group
 
     @cached_property
-    def _asked(self) -> SecondOpinion:
+    def _asked(self) -> DryRunScheduler:
         if self.reported.holder is not None and self.group is not None:
-            return SecondOpinion(
+            return DryRunScheduler(
                 self.cluster, self.group.subject, self.unit.now, admitted=True, made=self.unit.trial.made
             )
         single = (
@@ -49,7 +49,7 @@ class DryRun:
             and self.reported.system is not None
             and not self.reported.system.schedules
         )
-        return SecondOpinion(
+        return DryRunScheduler(
             self.cluster,
             self.unit.record.subject,
             self.unit.now,

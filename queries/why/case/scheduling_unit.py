@@ -24,7 +24,7 @@ from ganger.queries.past.past_cluster import PastCluster, with_details
 from ganger.queries.why.case.dry_run import DryRun
 from ganger.queries.why.case.pending_pods import PendingPods
 from ganger.queries.why.case.reported import Reported
-from ganger.queries.why.trial.second_opinion import SharedCopy
+from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
 
 
 class Standing(enum.Enum):

@@ -25,7 +25,7 @@ def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
     if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_are_bound(case):
         headline = next((each for each in findings if each.stage is Stage.STARTUP), headline)
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
-    if has_ended or any(each.holds and each.code in _NOT_WAITING for each in findings):
+    if has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings):
         return Outlook.IDLE
     if headline.status is Effect.WAITS or headline.held_by_others or _makes_room_itself(case, headline):
         return Outlook.WAITING

@@ -17,7 +17,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "managed_elsewhere",
         "not_understood",
         "circle",
-        "own_word",
+        "operator_status",
         "reports_fault",
         "warns",
         "pods_not_made",

@@ -32,14 +32,14 @@ def findings_of(case: Case) -> list[Finding]:
     every = [check for some in checks.values() for check in some]
     found = [finding for check in every if not check.is_last_resort for finding in check.run(case)]
     for check in every:
-        if check.is_last_resort and not any(finding.holds for finding in found):
+        if check.is_last_resort and not any(finding.is_blocking for finding in found):
             found += check.run(case)
     unread = [finding for stage, some in checks.items() for finding in _not_read(case, stage, some)]
     if _depends_on_unread_pods(case, found):
         ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))
         doubts = (each for each in found if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN))
         return [*doubts, _PODS_NOT_READ, *headline_first([*ahead, *unread])]
-    is_told = any(each.holds or each.not_judged or each.doubts_start for each in found)
+    is_told = any(each.is_blocking or each.not_judged or each.doubts_start for each in found)
     if not is_told and not has_started(case, found):
         found.insert(0, _nothing_found(case))
     if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
@@ -51,7 +51,7 @@ def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:
     """Whether no Pod was read, and only their absence would say that the job has not started."""
     if case.forked_at is not None or has_read_pods(case.cluster, case.state):
         return False
-    is_certain = any(each.holds and (each.said or not _is_about_absence(each)) for each in found)
+    is_certain = any(each.is_blocking and (each.said or not _is_about_absence(each)) for each in found)
     is_elsewhere = any(each.code in ("controller.managedElsewhere", "queue.sentElsewhere") for each in found)
     return not (is_certain or is_elsewhere or has_started(case, found))
 

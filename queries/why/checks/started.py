@@ -30,12 +30,12 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     if facts is not None and facts.has_ended:
         return facts.succeeded is not None
     if ended := next((each for each in findings if each.code == "queue.finished"), None):
-        return not ended.holds
+        return not ended.is_blocking
     if runs_elsewhere(case):
         return True
     if any(each.code in _CANNOT_TELL for each in findings):
         return None
-    holding = {finding.stage for finding in findings if finding.holds}
+    holding = {finding.stage for finding in findings if finding.is_blocking}
     if not holding.issubset(_OF_SOME_PODS):
         return False
     if facts is not None and case.forked_at is None:

@@ -192,7 +192,7 @@ def _without_proof(finding: Finding) -> Finding:
 def _is_for_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == ("scheduling.minimum", Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
-    return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.holds)
+    return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.is_blocking)
 
 
 def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:

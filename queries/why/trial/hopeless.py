@@ -22,7 +22,7 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.scheduling.places import Places
+from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.asks import asks_of, demand_of
 from ganger.domain.state.objects import POD_GROUP
@@ -75,7 +75,7 @@ class HopelessEntities:
         self._state, self._demands = state, demands
         self._aside: list[tuple[Entity, int]] = []
         """Each with the time at which it was its turn."""
-        self._places = Places(state)
+        self._places = CapacityBound(state)
 
     def first_other(self, now: int) -> Entity | None:
         """The first entity that is due at `now` and cannot be set aside."""
@@ -95,7 +95,7 @@ class HopelessEntities:
     def before(self, batch: Sequence[Payload]) -> Iterator[GroupAttempted]:
         """The refusals that must be recorded before `batch`, since it could wake their entities."""
         if not all(isinstance(each, GroupAttempted) for each in batch):
-            self._places = Places(self._state)
+            self._places = CapacityBound(self._state)
         if not all(map(self._wakes_none, batch)):
             aside, self._aside = self._aside, []
             yield from (self._refused(entity, at) for entity, at in aside)

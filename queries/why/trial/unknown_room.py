@@ -11,7 +11,7 @@ from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.why.trial.second_opinion import Opinion
+from ganger.queries.why.trial.dry_run_scheduler import Opinion
 from ganger.worker.cluster import Cluster
 
 _TAINTS_OF_KUBERNETES: Final = ("node.kubernetes.io/", "node-role.kubernetes.io/")

@@ -6,7 +6,7 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import Deletion
 from ganger.domain.state.budgets import Counted, allowance, budget_of, counted
-from ganger.domain.state.objects import Exceptions, Pod, SchedulingSpec
+from ganger.domain.state.objects import Pod, RarePodFields, SchedulingSpec
 from support.objects.build import Manifest
 
 GONE = Deletion(at=0, grace=0)
@@ -27,7 +27,7 @@ def pod(name: str, *, phase: str = "Running", deletion: Deletion | None = None, 
         revision=1,
         created_us=0,
         queued_us=0,
-        exceptions=Exceptions(deletion=deletion),
+        exceptions=RarePodFields(deletion=deletion),
     )
 
 

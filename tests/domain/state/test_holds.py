@@ -4,19 +4,19 @@ import pytest
 
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.queue import Hold, Lane
+from ganger.domain.state.queue import Lane, QueueGate
 from support.objects.build import MemoryLog, composite, fact, group, node, pod
 
-QUORUM = Hold(
+QUORUM = QueueGate(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
 )
-NO_GROUP = Hold(
+NO_GROUP = QueueGate(
     Lane.INCOMPLETE, "GangScheduling", 'waiting for pods\'s pod group "g" to appear in scheduling queue'
 )
 
 
-def gates(*names: str) -> Hold:
-    return Hold(Lane.GATED, "SchedulingGates", f"waiting for scheduling gates: [{' '.join(names)}]")
+def gates(*names: str) -> QueueGate:
+    return QueueGate(Lane.GATED, "SchedulingGates", f"waiting for scheduling gates: [{' '.join(names)}]")
 
 
 def members(count: int, **spec: object) -> list[dict]:
@@ -87,7 +87,7 @@ TOPOLOGY = {"topology": [{"key": "rack"}]}
         ),
     ],
 )
-def test_what_holds_a_group(objects: list[dict], hold: Hold | None) -> None:
+def test_what_holds_a_group(objects: list[dict], hold: QueueGate | None) -> None:
     state = MemoryLog(node("n"), *objects).state
     (entity,) = state.queue.entities.values()
     assert entity.hold == hold
@@ -108,7 +108,7 @@ def test_what_holds_a_group(objects: list[dict], hold: Hold | None) -> None:
         ),
     ],
 )
-def test_what_holds_a_pod(made: dict, hold: Hold | None) -> None:
+def test_what_holds_a_pod(made: dict, hold: QueueGate | None) -> None:
     state = MemoryLog(node("n"), made).state
     assert state.queue.entities["Pod/default/p"].hold == hold
     assert (decide(state, 0) is None) is (hold is not None)
@@ -120,8 +120,8 @@ def test_whoever_is_being_deleted_is_not_tried() -> None:
         story.append(ev.PodUpdated(key=f"default/{name}", group=of, deletion=ev.Deletion(at=0, grace=0)))
     held = {name: entity.hold for name, entity in story.state.queue.entities.items()}
     assert held == {
-        "Pod/default/p": Hold(Lane.GATED, "ganger", "skip schedule deleting pod: default/p"),
-        "PodGroup/default/g": Hold(Lane.GATED, "ganger", "skip schedule deleting pod: default/g-0"),
+        "Pod/default/p": QueueGate(Lane.GATED, "ganger", "skip schedule deleting pod: default/p"),
+        "PodGroup/default/g": QueueGate(Lane.GATED, "ganger", "skip schedule deleting pod: default/g-0"),
     }
 
 
@@ -187,7 +187,7 @@ def test_what_lets_go_of_a_group(before: list[dict], change: ev.Payload) -> None
         ),
     ],
 )
-def test_what_holds_a_group_again(objects: list[dict], change: ev.Payload, hold: Hold) -> None:
+def test_what_holds_a_group_again(objects: list[dict], change: ev.Payload, hold: QueueGate) -> None:
     story = MemoryLog(node("n"), *objects)
     assert decide(story.state, 0) is not None
     story.append(change)

@@ -19,9 +19,9 @@ from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.live.api_server.kubeconfig import access_by
 from ganger.live.observing.observer import Observation
 from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.carrier import Scene
-from ganger.live.scheduling.claims.claim_carrier import ClaimCarrier
+from ganger.live.scheduling.claims.claim_actuator import ClaimActuator
 from ganger.live.scheduling.requests import MERGE_PATCH, RequestPool, no_answer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -111,8 +111,8 @@ class Bench:
         self.create(*(pod(f"g{n}", labels=labels, schedulerName="ganger", **s) for n, s in enumerate(specs)))
 
     def restart(self):
-        claims = ClaimCarrier(TIMEOUT_US)
-        self.carriers = {claims: None, Binder(claims.prepare): None}
+        claims = ClaimActuator(TIMEOUT_US)
+        self.actuators = {claims: None, Binder(claims.prepare): None}
 
     def commit(self, facts=(), seen=()):
         self.events += self.writer.write(seen, {}, facts)
@@ -137,11 +137,13 @@ class Bench:
         return lost
 
     def turn(self):
-        for carrier, told in self.carriers.items():
-            self.carriers[carrier] = len(self.events)
+        for actuator, told in self.actuators.items():
+            self.actuators[actuator] = len(self.events)
             events = self.events[told:] if told else []
-            scene = Scene(self.cluster, self.clock.now(), events, told is None, lambda *_: "", self)
-            if facts := carrier.turn(scene):
+            turn_context = TurnContext(
+                self.cluster, self.clock.now(), events, told is None, lambda *_: "", self
+            )
+            if facts := actuator.turn(turn_context):
                 self.commit(facts)
 
     def run_until(self, holds):

@@ -19,7 +19,7 @@ from ganger.domain.state.state import State
 from ganger.live.jobs import makers
 from ganger.live.jobs.owners import JOB_NAME
 from ganger.live.queues.kueue import reading
-from ganger.live.scheduling import telling
+from ganger.live.scheduling import status_reporter
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.requests import ServerAnswer
 from ganger.queries.why.because import because
@@ -93,11 +93,11 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     for module, size in FIXED_SIZES:
         monkeypatch.setattr(module, size, 1)
     monkeypatch.setattr(queue, "_FEW", -100)  # a heap drops its outdated entries at once
-    monkeypatch.setattr(telling, "EXPLAINING_SHARE", 0)  # each refusal is explained
+    monkeypatch.setattr(status_reporter, "EXPLAINING_SHARE", 0)  # each refusal is explained
     world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
     world.commit([SchedulerConfigured(gpu=policy, scheduler_names=("ganger",))])
-    world._carriers.append(telling.Teller(SchedulerFigures(world.cluster), because))
+    world._actuators.append(status_reporter.StatusReporter(SchedulerFigures(world.cluster), because))
     answer = world.server._answer
     world.server._answer = lambda asked: ServerAnswer(201, {}) if asked.lane == "Events" else answer(asked)
     metrics = JobMetrics([world.cluster])
@@ -108,7 +108,7 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     for numbers in (range(10, 12), range(12, 17)):
         for number in numbers:
             run_job(world, metrics, number)
-        roots = world._writer, world._carriers, metrics, makers._KNOWN[world.state], reading._TRANSLATED
+        roots = world._writer, world._actuators, metrics, makers._KNOWN[world.state], reading._TRANSLATED
         counts.append(reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
     assert {kind: more for kind, more in (counts[1] - counts[0]).items() if more >= 5} == {}
     assert len(copies) <= 1

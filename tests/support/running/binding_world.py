@@ -6,8 +6,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.live.recording.writer import RecordWriter
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.carrier import Scene
 from ganger.live.scheduling.claims.readiness import ClaimsReady
 from ganger.live.scheduling.evictor import Evictor
 from ganger.live.scheduling.reconcile import Reconciling
@@ -46,7 +46,7 @@ class BindingWorld:
         self.cluster = Cluster.open(self.log.store, self.log.stream, clock=self.clock)
         self._writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
         self._versions, self._told = {}, None
-        self._carriers = [Evictor(), Binder(lambda _, pod: self.readiness.get(pod.key, ClaimsReady()))]
+        self._actuators = [Evictor(), Binder(lambda _, pod: self.readiness.get(pod.key, ClaimsReady()))]
         self.committed += self._writer.write((), {}, self.state.observed.handed_to(("ganger",)))
 
     def add_pod(self, name, spec=None, **metadata):
@@ -88,11 +88,11 @@ class BindingWorld:
             self.committed += self.cluster.commit(decision)
 
     def carry(self):
-        """Give each carrier a turn."""
-        told, self._told = self._told or [None] * len(self._carriers), []
-        for carrier, since in zip(self._carriers, told, strict=True):
+        """Give each actuator a turn."""
+        told, self._told = self._told or [None] * len(self._actuators), []
+        for actuator, since in zip(self._actuators, told, strict=True):
             self._told.append(len(self.committed))
-            scene = Scene(
+            turn_context = TurnContext(
                 cluster=self.cluster,
                 now=self.clock.now(),
                 events=[] if since is None else self.committed[since:],
@@ -100,7 +100,7 @@ class BindingWorld:
                 version_of=lambda kind, key: self._versions.get((kind, key), ""),
                 requests=self.server,
             )
-            if facts := carrier.turn(scene):
+            if facts := actuator.turn(turn_context):
                 self.commit(facts)
 
     def commit(self, facts):

@@ -48,7 +48,7 @@ class GangQueueCheck(Check):
 
     def holds(self, case: Case) -> bool:
         """Whether the objects show why its queue holds the job."""
-        return self.applies(case) and any(each.holds for each in self.run(case))
+        return self.applies(case) and any(each.is_blocking for each in self.run(case))
 
     @abstractmethod
     def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
@@ -74,7 +74,8 @@ class GangQueueCheck(Check):
         found = list(self._broken_chain(tree, gang)) or list(self.judge(case, tree, gang))
         agrees = CauseKind.QUOTA in causes_in(unit.reported.messages) or None
         return [
-            replace(each, said=unit.reported.said, agrees=agrees if each.holds else None) for each in found
+            replace(each, said=unit.reported.said, agrees=agrees if each.is_blocking else None)
+            for each in found
         ]
 
     def _broken_chain(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:

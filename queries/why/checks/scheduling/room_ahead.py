@@ -21,7 +21,7 @@ from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one, never_fits
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses
-from ganger.queries.why.trial.second_opinion import Opinion
+from ganger.queries.why.trial.dry_run_scheduler import Opinion
 from ganger.queries.why.trial.unknown_room import shortage_in_all, why_unknown
 
 if TYPE_CHECKING:

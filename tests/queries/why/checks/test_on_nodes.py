@@ -135,7 +135,9 @@ def ask(tmp_path):
                 remedies = next(each.remedies for each in found if each.code == then)
                 found = findings_of(case.after(next(each.edits for each in remedies if each.edits)))
             shown = [
-                shown_finding(each, Audience("team")) for each in found if each.holds or each.needs_change
+                shown_finding(each, Audience("team"))
+                for each in found
+                if each.is_blocking or each.needs_change
             ]
             return {each.code: f"{each.status}: {each.text}" for each in shown}
 

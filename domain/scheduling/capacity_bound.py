@@ -1,4 +1,4 @@
-"""Places: at most how many Pods of a shape fit, even if they preempt all that they may.
+"""CapacityBound: at most how many Pods of a shape fit, even if they preempt all that they may.
 
 Other filters can only take places away. So an entity with too few would be refused, and needs no attempt.
 """
@@ -13,7 +13,7 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.reservation import Purpose, reserve
-from ganger.domain.scheduling.gpu.reservations import against
+from ganger.domain.scheduling.gpu.reservations import reservations_blocking
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.scheduling.reprieve import remove_units
@@ -24,7 +24,7 @@ from ganger.domain.state.state import State
 _MOST_ON_A_NODE: Final = 2**31
 
 
-class Places:
+class CapacityBound:
     """Those of one State as it is. With the time `now`, room that is nominated or reserved counts as taken.
 
     That is wrong for an entity which has such room itself, unless it is `holder` and only holds nodes.
@@ -83,7 +83,7 @@ class Places:
                 )
                 for pod in reserving(state, priority, ()):
                     usage.reserve_all({usage.columns.row[str(pod.nominated)]: 1}, pod.spec.shape)
-                for each in against(state, self._holder, priority, self._now):
+                for each in reservations_blocking(state, self._holder, priority, self._now):
                     if not (self._backfills and each.purpose is Purpose.LONG_WAIT):
                         reserve(usage, each.shares)
         return usage

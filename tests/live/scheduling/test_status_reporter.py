@@ -18,11 +18,11 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.recording.writer import RecordWriter
-from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.kube_events import BURST, EventWriter
 from ganger.live.scheduling.requests import ServerAnswer, no_answer
-from ganger.live.scheduling.telling import REMIND_EVERY_US, Teller, with_cause
+from ganger.live.scheduling.status_reporter import REMIND_EVERY_US, StatusReporter, with_cause
 from ganger.queries.why.because import because
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -82,7 +82,7 @@ class _World:
         self.put(NODE)
 
     def restart(self):
-        self.teller, self.is_first = Teller(self.figures, self._because), True
+        self.reporter, self.is_first = StatusReporter(self.figures, self._because), True
 
     def _because(self, cluster, subject, now):
         self.asked.append(subject)
@@ -108,12 +108,12 @@ class _World:
 
     def turn(self):
         events, self.events = self.events, []
-        scene = Scene(self.cluster, self.now, events, self.is_first, lambda *_: "", self.server)
+        turn_context = TurnContext(self.cluster, self.now, events, self.is_first, lambda *_: "", self.server)
         self.is_first = False
-        assert not self.teller.turn(scene)
+        assert not self.reporter.turn(turn_context)
 
     def settle(self):
-        self.teller._explains_from_s = 0
+        self.reporter._explains_from_s = 0
         for _ in range(12):
             self.turn()
             self.server.serve_all()

@@ -21,7 +21,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod, PodStage, StoredObject
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, not_ready
 from ganger.domain.state.state import State
-from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.claims import writes
 from ganger.live.scheduling.claims.needs import (
     Target,
@@ -55,23 +55,23 @@ class _Errand:
     failure: writes.WriteFailed | None = None
     pause_us: int = PAUSE_US
 
-    def advance(self, scene: Scene) -> None:
+    def advance(self, turn_context: TurnContext) -> None:
         try:
             if self.answer is None:
-                self.answer = scene.requests.send(next(self.steps))
+                self.answer = turn_context.requests.send(next(self.steps))
             while self.answer.done():
-                self.answer = scene.requests.send(self.steps.send(self.answer.result()))
+                self.answer = turn_context.requests.send(self.steps.send(self.answer.result()))
         except StopIteration:
-            self.ended = scene.now
+            self.ended = turn_context.now
         except writes.WriteFailed as failure:
-            self.ended, self.failure = scene.now, failure
+            self.ended, self.failure = turn_context.now, failure
 
     @property
     def is_to_repeat(self) -> bool:
         return self.failure is not None and self.failure.may_pass
 
 
-class ClaimCarrier:
+class ClaimActuator:
     """The binder is given `prepare` of the one instance, and asks it for each assumed member."""
 
     def __init__(self, timeout_us: int = BIND_TIMEOUT_US) -> None:
@@ -82,9 +82,9 @@ class ClaimCarrier:
         self._errands: dict[Target, _Errand] = {}
         self._contested: tuple[int, set[DeviceId]] = (-1, set())
 
-    def prepare(self, scene: Scene, pod: Pod) -> Readiness:
+    def prepare(self, turn_context: TurnContext, pod: Pod) -> Readiness:
         """Whether the assumed `pod` can be bound now. It never waits."""
-        state = scene.cluster.state
+        state = turn_context.cluster.state
         if pod.spec.volumes is None and not pod.spec.entries and not state.served_by_devices(pod.spec):
             return ClaimsReady()
         if (reason := self._refusal(state, pod)) is not None:
@@ -98,19 +98,19 @@ class ClaimCarrier:
                 awaited = f"the API server to show what was chosen for {kind} {key}{cause}"
         if awaited is None:
             return ClaimsReady()
-        if scene.now < max(pod.assumed or 0, self._since or scene.now) + self._timeout_us:
+        if turn_context.now < max(pod.assumed or 0, self._since or turn_context.now) + self._timeout_us:
             return ClaimsAwaited(awaited)
         return ClaimsRefused(f"{'timed out' if found is None else found.error}: waited for {awaited}")
 
-    def turn(self, scene: Scene) -> Sequence[ev.Payload]:
-        state = scene.cluster.state
-        if scene.is_first or not self._since:
-            self._since = scene.now
+    def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
+        state = turn_context.cluster.state
+        if turn_context.is_first or not self._since:
+            self._since = turn_context.now
             self._open.update((kind, key) for kind in _KINDS for key in state.other_objects.get(kind, ()))
-        self._open.update(filter(None, (_touched_by(event.payload) for event in scene.events)))
+        self._open.update(filter(None, (_touched_by(event.payload) for event in turn_context.events)))
         for errand in self._errands.values():
             if errand.ended is None:
-                errand.advance(scene)
+                errand.advance(turn_context)
         users: dict[Target, list[Pod]] = {}
         refused = set()
         for pod in assumed_pods(state) if state.claims.any_in_use or state.devices.claims else ():
@@ -121,18 +121,18 @@ class ClaimCarrier:
                     refused.add(state.entity_name(pod))
         self._open.update(users)
         unwanted = {
-            each.payload.claim for each in scene.events if type(each.payload) is ev.DevicesDeallocated
+            each.payload.claim for each in turn_context.events if type(each.payload) is ev.DevicesDeallocated
         }
         facts: list[ev.Payload] = []
         for target in sorted(self._open):
-            if self._is_busy(target, scene.now):
+            if self._is_busy(target, turn_context.now):
                 continue
             if (kept := _stored(state, target)) is None:
                 self._forget(target)
             elif target not in users:
-                facts += self._release(scene, target, kept, deallocate=target[1] in unwanted)
+                facts += self._release(turn_context, target, kept, deallocate=target[1] in unwanted)
             elif pods := [pod for pod in users[target] if state.entity_name(pod) not in refused]:
-                self._carry_out(scene, target, kept, pods)
+                self._carry_out(turn_context, target, kept, pods)
         return facts
 
     def close(self) -> None:
@@ -172,18 +172,20 @@ class ClaimCarrier:
             return False
         return errand.ended is None or (errand.is_to_repeat and now < errand.ended + errand.pause_us)
 
-    def _carry_out(self, scene: Scene, target: Target, kept: StoredObject, pods: Sequence[Pod]) -> None:
+    def _carry_out(
+        self, turn_context: TurnContext, target: Target, kept: StoredObject, pods: Sequence[Pod]
+    ) -> None:
         serves = frozenset((pod.uid, pod.assumed) for pod in pods)
         last = self._errands.get(target)
         is_due = last is None or last.is_to_repeat or not serves <= last.serves
-        if is_due and (steps := _steps_for(scene.cluster.state, target[0], kept, pods)) is not None:
-            self._begin(scene, target, _Errand(serves, kept.body, steps))
+        if is_due and (steps := _steps_for(turn_context.cluster.state, target[0], kept, pods)) is not None:
+            self._begin(turn_context, target, _Errand(serves, kept.body, steps))
 
     def _release(
-        self, scene: Scene, target: Target, kept: StoredObject, *, deallocate: bool
+        self, turn_context: TurnContext, target: Target, kept: StoredObject, *, deallocate: bool
     ) -> Iterator[ev.Payload]:
         """No assumed Pod needs the object. `deallocate` says that a decision has given up its devices."""
-        state, last = scene.cluster.state, self._errands.get(target)
+        state, last = turn_context.cluster.state, self._errands.get(target)
         if target[0] == RESOURCE_CLAIM.name:
             if is_made_up(state.devices.claims[kept.key], kept.uid):
                 yield ev.ResourceClaimDeleted(key=kept.key, uid=kept.uid)
@@ -191,11 +193,11 @@ class ClaimCarrier:
             given_up = _given_up(state, kept)
             is_taking_back = last is not None and not last.serves
             if given_up or deallocate or (last and is_taking_back and last.is_to_repeat):
-                if last is None or not is_taking_back or _is_outdated(last, kept, scene.now):
+                if last is None or not is_taking_back or _is_outdated(last, kept, turn_context.now):
                     if last and is_taking_back and last.failure and not last.is_to_repeat:
                         _log.warning("devices were not given back: %s", last.failure)
                     steps = writes.take_back(kept.key, kept.uid, given_up)
-                    self._begin(scene, target, _Errand(frozenset(), kept.body, steps))
+                    self._begin(turn_context, target, _Errand(frozenset(), kept.body, steps))
                     return
                 if not kept.observed:
                     return  # the watch will show it
@@ -205,11 +207,11 @@ class ClaimCarrier:
         else:
             self._forget(target)
 
-    def _begin(self, scene: Scene, target: Target, errand: _Errand) -> None:
+    def _begin(self, turn_context: TurnContext, target: Target, errand: _Errand) -> None:
         if (last := self._errands.get(target)) is not None and last.is_to_repeat:
             errand.pause_us = min(2 * last.pause_us, LONGEST_PAUSE_US)
         self._errands[target] = errand
-        errand.advance(scene)
+        errand.advance(turn_context)
 
     def _forget(self, target: Target) -> None:
         self._open.discard(target)

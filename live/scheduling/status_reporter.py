@@ -1,4 +1,4 @@
-"""The carrier that tells the cluster what the log has: conditions, nominated nodes and Events.
+"""The actuator that tells the cluster what the log has: conditions, nominated nodes and Events.
 
 Conditions follow from the State, so a new leader writes what the last one left out. Events follow from the
 events of the log. A Pod that is assumed belongs to the binder: nothing is written to it.
@@ -18,11 +18,11 @@ from ganger.domain.kube.messages import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import against, reservations
+from ganger.domain.scheduling.gpu.reservations import reservations, reservations_blocking
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.live.scheduling.carrier import Scene
+from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.group_status import wanted_of_group
 from ganger.live.scheduling.kube_events import EventWriter
@@ -47,8 +47,8 @@ Because: TypeAlias = Callable[[Cluster, str, int], str]
 log = logging.getLogger("ganger.recorder")
 
 
-class Teller:
-    """A Carrier. It never returns a fact."""
+class StatusReporter:
+    """A Actuator. It never returns a fact."""
 
     def __init__(self, figures: SchedulerFigures, because: Because | None) -> None:
         self.figures, self._because = figures, because
@@ -66,28 +66,28 @@ class Teller:
         self._explains_from_s = 0.0
         self._reminds_us = 0
 
-    def turn(self, scene: Scene) -> Sequence[ev.Payload]:
-        state, now = scene.cluster.state, scene.now
-        groups = self._begin(state) if scene.is_first else {}
-        for event in scene.events:
+    def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
+        state, now = turn_context.cluster.state, turn_context.now
+        groups = self._begin(state) if turn_context.is_first else {}
+        for event in turn_context.events:
             groups.update(dict.fromkeys(self._note(state, event.payload, now)))
         self._tell_groups(state, groups, now)
-        if reminds := scene.is_first or now >= self._reminds_us:
+        if reminds := turn_context.is_first or now >= self._reminds_us:
             self._reminds_us = now + REMIND_EVERY_US
             self._seen = dict.fromkeys(self._seen)
             self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
-        if scene.events or reminds:
+        if turn_context.events or reminds:
             self._find_changes(state, now)
         for name in self._short.changes(state, now):
             self._tell_short(state, name, now)
         for name in [name for name, due_us in self._due_us.items() if due_us <= now]:
             del self._due_us[name]
             self._tell_pods(state, state.queue.entities[name], now)
-        self._tell_refusals(scene)
+        self._tell_refusals(turn_context)
         for pod, what, note in self._reserved.notes(state, now):
             self._events.add(pod, what, note, now)
         for writer in (self._pods, self._groups, self._events):
-            writer.advance(scene.requests, now)
+            writer.advance(turn_context.requests, now)
         self.figures.short_gangs = len(self._short.sentences)
         self.figures.status_failures = self._pods.failures + self._groups.failures
         self.figures.dropped_events = self._events.dropped
@@ -169,7 +169,9 @@ class Teller:
                 by_entity.pop(name, None)
         for name, entity in entities.items():
             # A hold can begin or end without a new attempt, and the condition must follow it.
-            is_beside_held_room = is_any_held and bool(against(state, name, entity.priority, now))
+            is_beside_held_room = is_any_held and bool(
+                reservations_blocking(state, name, entity.priority, now)
+            )
             seen = entity.changed, entity.last_attempt, entity.errors, entity.hold, is_beside_held_room
             if self._seen.get(name) != seen:
                 self._seen[name] = seen
@@ -188,7 +190,7 @@ class Teller:
 
     def _tell_pods(self, state: State, entity: Entity, now: int) -> None:
         short = self._short.sentences.get(entity.name, "")
-        held = HELD_ROOM_MESSAGE if against(state, entity.name, entity.priority, now) else ""
+        held = HELD_ROOM_MESSAGE if reservations_blocking(state, entity.name, entity.priority, now) else ""
         for pod in state.pending_of(entity):
             wanted = wanted_of(state, entity, pod, short, held)
             if wanted is not None:
@@ -196,19 +198,19 @@ class Teller:
                 if entity.hold is not None and wanted.condition is not None:
                     self._events.add(pod, FAILED, wanted.condition.message, now)
 
-    def _tell_refusals(self, scene: Scene) -> None:
-        state = scene.cluster.state
+    def _tell_refusals(self, turn_context: TurnContext) -> None:
+        state = turn_context.cluster.state
         for name in list(self._refused):
             entity = state.queue.entities[name]
-            cause = "" if entity.hold is not None else self._cause_of(scene, entity)
+            cause = "" if entity.hold is not None else self._cause_of(turn_context, entity)
             if cause is None:
                 continue
             del self._refused[name]
             for pod in state.pending_of(entity) if entity.hold is None else ():
                 if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
-                    self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), scene.now)
+                    self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), turn_context.now)
 
-    def _cause_of(self, scene: Scene, entity: Entity) -> str | None:
+    def _cause_of(self, turn_context: TurnContext, entity: Entity) -> str | None:
         """The cause of the last refusal of a gang; None if there is no time to find it now."""
         if self._because is None or entity.is_pod or not entity.rejected:
             return ""
@@ -218,7 +220,7 @@ class Teller:
         if (began := time.monotonic()) < self._explains_from_s:
             return None
         try:
-            cause = self._because(scene.cluster, entity.name, scene.now)
+            cause = self._because(turn_context.cluster, entity.name, turn_context.now)
         except Exception:  # scheduling goes on, and the Event has the scheduler's message
             log.exception("cannot find the cause for %s", entity.name)
             cause = ""

@@ -14,14 +14,14 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Scene:
-    """One turn of a carrier. All that the State of `cluster` has is committed."""
+class TurnContext:
+    """One turn of an actuator. All that the State of `cluster` has is committed."""
 
     cluster: Cluster
     now: int
     """In microseconds."""
     events: Sequence[Event]
-    """What was committed since the last turn of this carrier began, its own facts included."""
+    """What was committed since the last turn of this actuator began, its own facts included."""
     is_first: bool
     """After a start or a takeover, `events` do not tell what is left to do. The State does."""
     version_of: Callable[[str, str], str]
@@ -29,14 +29,14 @@ class Scene:
     requests: Requests
 
 
-class Carrier(Protocol):
+class Actuator(Protocol):
     """Carries out a part of what the log has decided.
 
     It gets turns only while this replica leads, the store is there, and Nodes and Pods are current. Turns
     come many times a second, so one without work must be cheap.
     """
 
-    def turn(self, scene: Scene) -> Sequence[Payload]:
+    def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
         """Send requests and read answers, without waiting. Returns the facts to commit, as one batch."""
 
     def close(self) -> None:

@@ -6,7 +6,7 @@ from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.live.creation.refusals import creation_refusal
-from ganger.live.jobs.reader import Order, OwnWord, Progress, is_active
+from ganger.live.jobs.reader import OperatorStatus, Order, Progress, is_active
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
@@ -14,7 +14,7 @@ from ganger.queries.why.checks.controller.parts import failed_probe, look_at, to
 from ganger.queries.why.checks.started import enough_run, runs
 
 
-class OwnWordCheck(Check):
+class OperatorStatusCheck(Check):
     codes = ("controller.waits", "controller.notReady", "controller.note")
 
     def applies(self, case: Case) -> bool:
@@ -48,7 +48,7 @@ def _first_ones_run(case: Case, order: Order | None) -> bool:
     return all(runs(case, pod) for pod in pods)
 
 
-def _waits(case: Case, word: OwnWord) -> Finding:
+def _waits(case: Case, word: OperatorStatus) -> Finding:
     clauses: list[Phrase] = [(word.meaning,)]
     remedies: tuple[Remedy, ...] = ()
     if (other := word.awaited) is not None:
@@ -73,7 +73,7 @@ def _waits(case: Case, word: OwnWord) -> Finding:
     )
 
 
-def _not_ready(case: Case, word: OwnWord) -> Finding:
+def _not_ready(case: Case, word: OperatorStatus) -> Finding:
     probe = failed_probe(case)
     commands = (
         tuple(kubectl_on("describe", each) for each in probe[0] if isinstance(each, Ref)) if probe else ()
@@ -97,4 +97,4 @@ def _note(summary: Phrase, *clauses: Phrase) -> Finding:
     )
 
 
-CHECK = OwnWordCheck()
+CHECK = OperatorStatusCheck()

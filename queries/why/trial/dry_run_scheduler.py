@@ -87,7 +87,7 @@ class SharedCopy:
         )
 
 
-class SecondOpinion:
+class DryRunScheduler:
     """What ganger decides about one Pod or group, at the time `now` or before.
 
     With `admitted` it is taken as admitted by a system that holds it. With `single` its Pods need not wait
