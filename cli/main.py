@@ -37,42 +37,40 @@ that dozens of times while modules are imported, which creates no garbage."""
 _ESCAPED = "ganger.escaped"
 
 SECTIONS: Mapping[str, Mapping[str, str]] = {
-    "Objects": {
-        "apply": "Create or update objects from manifests.",
-        "get": "Print objects as a table, JSON or YAML.",
-        "describe": "Print an object in detail, with its Events and recent history.",
-        "delete": "Delete objects by name or by manifests.",
-    },
-    "Scheduling": {
-        "run": "Run the scheduler.",
-        "serve": "Serve the HTTP API and the web page, and run the scheduler.",
-        "queue": "Print the scheduling queue, in the order of the next attempts.",
-        "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and who has it.",
+    "Ask about a real cluster": {
         "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
-        "history": "Print all events and scheduling attempts of an object.",
-        "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
         "report": "Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.",
-        "config": "Show or set the scheduler configuration.",
-    },
-    "Event log": {
-        "diff": "Print what changed between two moments.",
-        "replay": "Repeat every scheduling decision of a log and compare the results.",
-        "log": "Verify, export or import the event log, or print its head.",
-        "db": "Back up or restore the store, show or upgrade its schema.",
-    },
-    "Running clusters": {
+        "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and who has it.",
+        "queue": "Print the scheduling queue, in the order of the next attempts.",
+        "whatif": "Simulate a change, now or at a past moment, and print which jobs it affects.",
+        "plan": "Run past jobs again, with other nodes, other queues or another policy.",
         "ui": "Open the web page of a saved or running cluster.",
-        "record": "Record a running cluster, so that you can ask about its past.",
-        "schedule": "Schedule the gangs of a running cluster, and record it.",
-        "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
         "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
         "dump": "Save all that an answer needs in a file.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
     },
-    "Simulation": {
-        "whatif": "Simulate a change, now or at a past moment, and print which jobs it affects.",
-        "simulate": "Simulate a trace of jobs.",
-        "plan": "Run a load again, with other nodes or another policy.",
+    "Record or schedule a real cluster": {
+        "record": "Record a running cluster, so that you can ask about its past.",
+        "schedule": "Be the scheduler of gangs in a real cluster: bind their Pods, and record the cluster.",
+        "disagreements": "Print where ganger and the scheduler of a cluster decide differently.",
+    },
+    "Look into a store": {
+        "history": "Print all events and scheduling attempts of an object.",
+        "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
+        "diff": "Print what changed between two moments.",
+        "get": "Print objects as a table, JSON or YAML.",
+        "describe": "Print an object in detail, with its Events and recent history.",
+        "replay": "Repeat every scheduling decision of a log and compare the results.",
+        "serve": "Serve the HTTP API and the web page of a store, and schedule its simulated clusters.",
+        "config": "Show or set the scheduler configuration.",
+        "log": "Verify, export or import the event log, or print its head.",
+        "db": "Back up or restore the store, show or upgrade its schema.",
+    },
+    "Change a simulated cluster": {
+        "apply": "Create or update objects of a simulated cluster from manifests.",
+        "delete": "Delete objects of a simulated cluster, by name or by manifests.",
+        "run": "Schedule the Pods of a simulated cluster, without an HTTP API.",
+        "simulate": "Play a trace of jobs on a new simulated cluster, and keep its log in the store.",
         "test": "Run scenario files.",
     },
     "About ganger": {
@@ -80,8 +78,11 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "completion": "Print the completion script for a shell.",
     },
 }
-_FOLDERS = {"Running clusters": "running", "About ganger": "about"}
-"""The sections whose commands are in a folder of their own."""
+_FOLDERS = {
+    **dict.fromkeys(("ui", "record", "schedule", "disagreements", "mcp", "dump", "dump-command"), "running."),
+    **dict.fromkeys(("version", "completion"), "about."),
+}
+"""The folders of the commands whose modules are not directly in `cli/commands/`."""
 COMMANDS = {name: text for commands in SECTIONS.values() for name, text in commands.items()}
 
 
@@ -96,8 +97,7 @@ class Commands(click.Group):
         """The subcommand of this name, None if there is none."""
         if cmd_name not in COMMANDS:
             return None
-        folder = next((f"{name}." for title, name in _FOLDERS.items() if cmd_name in SECTIONS[title]), "")
-        module = folder + cmd_name.replace("-", "_")
+        module = _FOLDERS.get(cmd_name, "") + cmd_name.replace("-", "_")
         command: click.Command = import_module(f"ganger.cli.commands.{module}").command
         # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
         is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"

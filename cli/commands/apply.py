@@ -28,7 +28,7 @@ def command(
     dry_run: bool,
     server: str | None,
 ) -> None:
-    """Create or update objects from manifests.
+    """Create or update objects of a simulated cluster from manifests.
 
     Manifests are YAML or JSON. A file may hold several documents, and lists of objects. Kinds that do
     not matter for scheduling are skipped. A job, such as a Job or a JobSet, stands for the Pods that it would

@@ -48,7 +48,7 @@ def command(
     dry_run: bool,
     server: str | None,
 ) -> None:
-    """Delete objects by name or by manifests.
+    """Delete objects of a simulated cluster, by name or by manifests.
 
     Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. If one object does not
     exist, none is deleted. With --server they are deleted one by one.

@@ -112,7 +112,7 @@ def command(
     chart: Path | None,
     output: str | None,
 ) -> None:
-    """Run a load again, with other nodes, other queues or another policy.
+    """Run past jobs again, with other nodes, other queues or another policy.
 
     The load is that of the store, or of TRACE, a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
     output of `sacct -P`, or a saved cluster. Nothing is written to the store.

@@ -18,7 +18,7 @@ from ganger.domain.state.state import State
 @click.option("--virtual-time", is_flag=True, help="Skip waiting times instead of waiting.")
 @pass_settings
 def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None:
-    """Run the scheduler.
+    """Schedule the Pods of a simulated cluster, without an HTTP API.
 
     The scheduler runs until it is interrupted and prints a line for each attempt. It also simulates the
     nodes. First it checks the hash chain of the log.

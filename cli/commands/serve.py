@@ -79,7 +79,7 @@ def serve_options(command: Command) -> Command:
 def command(
     settings: Settings, serving: ServerOptions, context: str | None, kubeconfig: Path | None, no_worker: bool
 ) -> int:
-    """Serve the HTTP API and the web page, and run the scheduler.
+    """Serve the HTTP API and the web page of a store, and schedule its simulated clusters.
 
     kubectl works with this server. /ganger/v1 has the API of ganger, /docs describes all paths, /ui is the
     web page. First the server checks the hash chain of the log.

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 def command(
     settings: Settings, trace: Path, nodes: int | None, speedup: int, config: "SchedulerConfigured | None"
 ) -> None:
-    """Simulate a trace of jobs.
+    """Play a trace of jobs on a new simulated cluster, and keep its log in the store.
 
     TRACE is a folder with nodes.csv and jobs.csv. The cluster must be new. Afterwards, queue, why, history
     and replay show what happened.

@@ -21,6 +21,8 @@ from ganger.worker.object_views import all_visible, record_of
 
 _SIMILAR: Final = 0.75
 """How much of two words must be the same, for difflib."""
+_SIMILAR_IF_SHORT: Final = 0.65
+"""One wrong letter is a third of a name such as `llm`."""
 
 
 def named_like(
@@ -65,7 +67,8 @@ def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> lis
 def _similar(candidates: Sequence[FoundObject], text: str) -> list[FoundObject]:
     """The objects with a name, or with a word in it, that is nearly `text`."""
     words = {each: _words_of(each) for each in candidates}
-    near = set(get_close_matches(text, sorted(set().union(*words.values())), cutoff=_SIMILAR))
+    cutoff = _SIMILAR if len(text) > 3 else _SIMILAR_IF_SHORT
+    near = set(get_close_matches(text, sorted(set().union(*words.values())), cutoff=cutoff))
     return [each for each in candidates if near & words[each]]
 
 

@@ -7,6 +7,7 @@ import pytest
 
 from support.commands.cli_world import Ganger
 from support.objects.build import group, node, pod
+from support.paths import REPO
 
 CLUSTER = [
     node("n1", gpu=8),
@@ -108,3 +109,9 @@ def test_commands_for_exact_names(ganger: Ganger, file: str) -> None:
     assert "llama" in ganger("whatif", "--delete", "podgroup/research/llama", "--from", file).out
     empty = "No resources found in default namespace.\nfound in namespaces a, b, research: use -n or -A\n"
     assert ganger("get", "podgroups", "--from", file).err.endswith(empty)
+
+
+def test_one_wrong_letter_in_a_short_name_gets_the_real_name(ganger) -> None:
+    assert (
+        "similar: podgroup/llm" in ganger("why", "lmm", "-f", str(REPO / "examples/clusters/native.json")).err
+    )

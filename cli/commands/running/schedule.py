@@ -43,7 +43,7 @@ def command(
     config: "SchedulerConfigured | None",
     **given: Any,
 ) -> None:
-    """Schedule the gangs of a running cluster, and record it.
+    """Be the scheduler of gangs in a real cluster: bind their Pods, and record the cluster.
 
     Pods with `schedulerName: ganger` are bound all or nothing. Each decision is in the log before it is
     carried out. Of several replicas with one store, one leads and the others wait. Without --policy and
