@@ -22,6 +22,7 @@ from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager
+from ganger.worker.schedulable import Schedulable
 
 
 class Limits(NamedTuple):
@@ -55,7 +56,7 @@ class Decider:
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: Schedulable,
         *,
         epoch: int | None = None,
         limits: Limits = UNHURRIED,
@@ -119,7 +120,7 @@ class Worker(Decider):
 
     def __init__(
         self,
-        cluster: Cluster,
+        cluster: Schedulable,
         *,
         epoch: int | None = None,
         limits: Limits = UNHURRIED,
@@ -130,7 +131,7 @@ class Worker(Decider):
         self._kubelet = kubelet.Kubelet(cluster.state)
         self._controllers = manager.ControllerManager(cluster.state)
         self._jumps = cluster.jumps
-        self._pod_gc = podgc.PodGC(cluster.log) if pod_gc else None
+        self._pod_gc = _pod_gc_of(cluster) if pod_gc else None
         cluster.listen(self._observe)
 
     def close(self) -> None:
@@ -189,7 +190,7 @@ class Worker(Decider):
     def _refresh(self) -> None:
         self.cluster.refresh()
         if self._jumps != self.cluster.jumps:  # events were pruned unseen, or the store went back
-            self._pod_gc = self._pod_gc and podgc.PodGC(self.cluster.log)
+            self._pod_gc = self._pod_gc and _pod_gc_of(self.cluster)
             self._jumps, self._kubelet = self.cluster.jumps, kubelet.Kubelet(self.cluster.state)
             self._controllers = manager.ControllerManager(self.cluster.state)
 
@@ -256,6 +257,11 @@ def earliest(*moments: int | None) -> int | None:
     return min((moment for moment in moments if moment is not None), default=None)
 
 
+def _pod_gc_of(cluster: Schedulable) -> podgc.PodGC | None:
+    """The controller reads the log, so a cluster without a log has none."""
+    return podgc.PodGC(cluster.log) if isinstance(cluster, Cluster) else None
+
+
 class _Run:
     """Decisions for the entities that are due, each based on the State after the ones before. `made` has them
     with the moments at which they were begun. The run is `exhausted` if nothing more is due.
@@ -263,7 +269,7 @@ class _Run:
     It ends after an eviction: a victim without a grace period must end before the next entity is tried.
     """
 
-    def __init__(self, cluster: Cluster, first: Decision, began: float, limits: Limits) -> None:
+    def __init__(self, cluster: Schedulable, first: Decision, began: float, limits: Limits) -> None:
         self.made = [(first, began)]
         self.exhausted = False
         self._cluster = cluster

@@ -127,7 +127,7 @@ class _Running:
         self._active: dict[int, _Active] = {}
         self._clock = VirtualClock(load.begin_us)
         self.cluster = cluster = UnloggedCluster(self._clock)
-        self.worker = SkippingWorker(cluster, pod_gc=False)
+        self.worker = SkippingWorker(cluster)
         self._pods: dict[str, tuple[_Active, Pods]] = {}
         self._on_nodes: dict[str, int] = {}
         """The GPUs of each Pod that has a node and has not ended."""

@@ -1,6 +1,6 @@
 """A cluster without a log, for the worker: events are folded, passed to the listeners, and forgotten."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import msgspec
@@ -9,22 +9,32 @@ from ganger.domain.log.events import Event, Payload
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.worker.batch import Batch
 from ganger.worker.clocks import Clock
-from ganger.worker.cluster import Cluster, random_uid
+from ganger.worker.cluster import random_uid
 from ganger.worker.fair_lock import FairLock
+from ganger.worker.schedulable import Listener
 
 
-class UnloggedCluster(Cluster):
-    """It has what a Worker uses of a Cluster, and no more. `manifests` has those that its owner keeps."""
+class UnloggedCluster:
+    """A `Schedulable` in memory. `manifests` has those that its owner keeps, by their positions."""
 
-    def __init__(self, clock: Clock) -> None:
-        self.clock, self.lock, self.jumps = clock, FairLock(), 0
+    is_observed = False
+
+    def __init__(self, clock: Clock, new_uid: Callable[[], str] = random_uid) -> None:
+        self.state, self.clock, self.lock, self.jumps = State(), clock, FairLock(), 0
         self.manifests: dict[int, msgspec.Raw] = {}
-        self._state, self._listeners, self._new_uid = State(), [], random_uid
+        self._listeners: list[Listener] = []
+        self._new_uid = new_uid
 
-    @property
-    def is_observed(self) -> bool:
-        return False
+    def listen(self, listener: Listener) -> None:
+        self._listeners.append(listener)
+
+    def unlisten(self, listener: Listener) -> None:
+        self._listeners.remove(listener)
+
+    def new_batch(self) -> Batch:
+        return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
 
     def refresh(self) -> list[Event]:
         return []

@@ -23,6 +23,7 @@ from ganger.replay.simulating.traces import Trace
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
+from ganger.worker.schedulable import Schedulable
 
 ACTOR = "trace"
 
@@ -104,7 +105,7 @@ def simulate(
     )
 
 
-def await_arrival(advance: Callable[[int], None], cluster: Cluster, at: int) -> None:
+def await_arrival(advance: Callable[[int], None], cluster: Schedulable, at: int) -> None:
     """Let time pass until a job arrives `at` that moment. `advance` does all that is due up to a time.
 
     Under the policy `gpu` nothing is decided before all jobs of a moment are there, so that its order counts

@@ -28,8 +28,8 @@ class Played:
 
     def __init__(self, kind, seed, limits):
         random, clock, uids = Random(seed), VirtualClock(START), count()
-        self.cluster, self.events, self.attempts = UnloggedCluster(clock), [], 0
-        self.cluster._new_uid = lambda: f"uid-{next(uids)}"
+        self.cluster = UnloggedCluster(clock, lambda: f"uid-{next(uids)}")
+        self.events, self.attempts = [], 0
         self.cluster.listen(self._observe)
         self.worker = kind(self.cluster, limits=limits, pod_gc=False)
         for number, action in enumerate(random_changes(random, 12)):
