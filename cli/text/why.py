@@ -143,7 +143,7 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
         page.fact("Queued as", ", ".join(filter(None, queued)))
     else:
         page.fact("Waits", waiting_line(explanation))
-    page.passage("Held by", holder_lines(explanation))
+    page.passage("Used by", holder_lines(explanation))
     page.fact("Overtaken by", overtakers_line(explanation))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
         page.fact("Missing", listed(explanation.quorum.missing))

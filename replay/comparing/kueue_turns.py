@@ -107,4 +107,4 @@ def _doubt(stop: QueueStop) -> str:
         case "unknownPolicy":
             return f"{named} has {stop.field}: {stop.value}, which ganger does not know"
         case _:
-            return f"ganger cannot judge {stop.field} of {named}: {stop.value}"
+            return f"ganger cannot evaluate {stop.field} of {named}: {stop.value}"

@@ -46,7 +46,7 @@ def contested_devices(state: State) -> set[DeviceId]:
 def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
     """Why ganger does not write what was decided for `pod`; None if it does."""
     if unread := next(chain(unread_for_volumes(state, pod), unread_for_devices(state, pod)), None):
-        return f"ganger cannot judge the claims of this Pod: it has not read all {unread.resource}"
+        return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
     claimant = state.claimant(pod)
     if claimant.extended and any(each.reserved_for for each in made_claims(claimant, state.devices.claims)):
         return "ganger does not allocate extended resources from a DeviceClass: use a ResourceClaimTemplate"

@@ -130,7 +130,7 @@ class DryRun:
         names = unread_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=all_fit)
         names = [each for each in names if self.opinion is None or each not in self.opinion.judged]
         return (
-            Doubt(f"it does not judge {' and '.join(names)}, which may decide", tuple(names))
+            Doubt(f"it does not model {' and '.join(names)}, which may decide", tuple(names))
             if names
             else None
         )

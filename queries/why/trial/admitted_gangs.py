@@ -93,9 +93,9 @@ def why_not_made(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> str:
             return "its Pods have a nodeName, so no scheduler places them"
     number = sum(pods["number"] for _, pods in sets)
     if number > MOST_PLANNED_PODS:
-        return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not judged before its Pods exist"
+        return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not evaluated before its Pods exist"
     if sum(pods["number"] * number_of_claims(pods["spec"]) for _, pods in sets) > MOST_PLANNED_CLAIMS:
-        return f"a gang with more than {MOST_PLANNED_CLAIMS:,} claims is not judged before its Pods exist"
+        return f"a gang with more than {MOST_PLANNED_CLAIMS:,} claims is not evaluated before its Pods exist"
     return "" if number else "it asks for no Pods"
 
 

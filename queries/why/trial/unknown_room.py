@@ -59,7 +59,7 @@ def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opin
     """Why the room that `opinion` has found proves nothing; empty if all volumes and devices were judged."""
     from ganger.queries.why.trial.admitted_gangs import volumes_left_out
 
-    fits = f"{opinion.room} by what ganger judges"
+    fits = f"{opinion.room} by the rules that ganger models"
     if volume := next(volumes_left_out(cluster, state, group), None):
         return f"{fits}, but {volume}"
     pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]

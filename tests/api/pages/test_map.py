@@ -33,7 +33,7 @@ def test_the_map_follows_a_gang_from_waiting_to_its_end(api: Api) -> None:
     assert "2 with its Pods" in api.client.get(f"/ui{GANG}").text
     assert api.get(f"/ganger/v1{GANG}/map?at={then}")["domains"] == waiting["domains"]
     past = api.client.get(f"/ui{GANG}?at={then}").text
-    assert re.search(rf'href="/ui/nodes/a\?at={then}".*too full.*7 of 8 GPUs free.*held by other', past)
+    assert re.search(rf'href="/ui/nodes/a\?at={then}".*too full.*7 of 8 GPUs free.*used by other', past)
 
     for name in ("g0", "g1"):
         api.client.delete(f"{PODS}/{name}?gracePeriodSeconds=0")

@@ -59,7 +59,7 @@ def test_a_reason_that_ganger_does_not_judge_is_the_likely_cause(asked: str, tmp
     with observed(tmp_path, objects) as cluster:
         told = why(cluster, kind_named(kind), f"default/{name}")
     assert told.finding == (
-        f"cannot tell: 1 Pod fits on a by what ganger judges, but its scheduler says: {ELSEWHERE}. "
+        f"cannot tell: 1 Pod fits on a by the rules that ganger models, but its scheduler says: {ELSEWHERE}. "
         "Save what was not read with `kubectl get persistentvolumeclaims,persistentvolumes,storageclasses"
         " -A -o yaml` and give that file, too"
     )

@@ -118,7 +118,7 @@ LOCAL = [
     volumes.local_class(),
     *({**volumes.volume(name, "local"), "status": {"phase": "Available"}} for name in "ab"),
 ]
-FITS_BUT = "cannot tell: 2 Pods fit on n1, n2 by what ganger judges, but its"
+FITS_BUT = "cannot tell: 2 Pods fit on n1, n2 by the rules that ganger models, but its"
 VOLUME = f"{FITS_BUT} ephemeral volume v"
 
 

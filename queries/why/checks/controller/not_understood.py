@@ -25,7 +25,7 @@ class NotUnderstoodCheck(Check):
             yield Finding(
                 code="controller.notUnderstood",
                 status=Effect.UNKNOWN,
-                summary=("ganger cannot fully judge ", doubted.ref),
+                summary=("ganger cannot fully evaluate ", doubted.ref),
                 clauses=((doubted.problem,),),
                 not_judged=(doubted.ref.kind,),
             )

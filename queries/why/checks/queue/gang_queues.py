@@ -88,7 +88,7 @@ class GangQueueCheck(Check):
             yield Finding(
                 code=UNREADABLE,
                 status=Effect.UNKNOWN,
-                summary=("ganger cannot judge its queue",),
+                summary=("ganger cannot evaluate its queue",),
                 clauses=((queue_ref(name), f": {tree.problems.get(name, cycle)}"),),
                 not_judged=("Queue",),
             )

@@ -73,7 +73,10 @@ def _doubt_of_room(unit: SchedulingUnit, room: str) -> Doubt | None:
         )
     )
     unread = [*unread_kinds(state, pods), *unread_behind(state, ", ".join(reasons))]
-    fits, to_read = f"{room} by what ganger judges", f". {about_unread(state, unread)}" if unread else ""
+    fits, to_read = (
+        f"{room} by the rules that ganger models",
+        f". {about_unread(state, unread)}" if unread else "",
+    )
     if fields := unit.dry_run.unread_fields:
         return Doubt(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
     if reasons:
@@ -92,7 +95,7 @@ def _doubt_of_refusal(unit: SchedulingUnit) -> Doubt | None:
         text = f"an extender of {unit.scheduler} seems to manage {named(unlisted)}, which no node lists"
         return Doubt(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees and CauseKind.PLUGIN in map(kind_of_reason, unit.reported.unjudged_reasons):
-        text = "its scheduler names a plugin or an extender that ganger does not judge"
+        text = "its scheduler names a plugin or an extender that ganger does not model"
         return Doubt(text, (CauseKind.PLUGIN.value,))
     return None
 

@@ -80,7 +80,7 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
             *([f"its claims may decide. {about_unread(before, unread)}"] if unread else ()),
         ]
         if doubts:
-            yield _cannot_tell(f"{opinion.room} by what ganger judges, but {doubts[0]}")
+            yield _cannot_tell(f"{opinion.room} by the rules that ganger models, but {doubts[0]}")
         elif plan.is_led:
             yield _room(
                 Effect.CLEARED, f"there is room for {_LED}", (f"{opinion.room}, and those that follow",)
@@ -149,7 +149,9 @@ def _if_admitted(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
 
 def _room_for_held(unit: SchedulingUnit, system: "Adapter", opinion: Opinion) -> Finding:
     if fields := unit.dry_run.unread_fields:
-        return _cannot_tell(f"{opinion.room} by what ganger judges, but {fields.text}", fields.names)
+        return _cannot_tell(
+            f"{opinion.room} by the rules that ganger models, but {fields.text}", fields.names
+        )
     found = replace(
         _room(Effect.CLEARED, _room_for(opinion), (opinion.room,)), agrees=unit.dry_run.agrees or None
     )

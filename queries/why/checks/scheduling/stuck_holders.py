@@ -32,7 +32,7 @@ class StuckHolders(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
-            summary=(f"its room is held by {who} stuck in Terminating",),
+            summary=(f"the capacity that it needs is used by {who} stuck in Terminating",),
             clauses=(
                 (
                     Listed.of(*(pod.subject for pod in holders)),
