@@ -1,4 +1,4 @@
-"""What a waiting entity asks for. The queue keeps that of a refused one, to tell what may help it."""
+"""What a waiting entity asks for. The queue keeps this after a refusal, to tell which change may help."""
 
 from collections import Counter
 from functools import lru_cache
@@ -54,5 +54,5 @@ def _chosen_keys(state: State, entity: Entity) -> tuple[str, ...]:
 
 @lru_cache(maxsize=1024)
 def _unscored(shape: PodShape) -> PodShape:
-    """`shape` without what only scores read of it."""
+    """`shape` without the fields that only scores read."""
     return msgspec.structs.replace(shape, images=(), preferred=())

@@ -1,7 +1,7 @@
 """Deadlines: by when a Pod must have ended. Ganger only reads them; their owners enforce them.
 
 - The kubelet counts `activeDeadlineSeconds` of a Pod from the Pod's `startTime`.
-- The Job controller counts that of a Job from the Job's `startTime`, so also while its Pods are pending.
+- The Job controller counts the same field of a Job from the Job's `startTime`, also while Pods are pending.
 - Kueue copies the label `max-exec-time-seconds` into the Workload. It counts the time for which the Workload
   has been admitted, over all its admissions.
 
@@ -25,7 +25,7 @@ _WORKLOADS: Final = "Workload.kueue.x-k8s.io"
 
 
 class _Limit(NamedTuple):
-    """So many `seconds`, counted from `since_us`."""
+    """A time limit of `seconds`, counted from `since_us`."""
 
     since_us: int
     seconds: int
@@ -92,7 +92,7 @@ def _limits(state: State, pod: Pod, now: int) -> Iterator[_Limit]:
 
 
 def _limits_of_workloads(state: State) -> dict[str, _Limit]:
-    """By the subject of the gang that a Workload stands for, and by those of its owners."""
+    """The limit of each Workload, under the subject of its gang and under the subjects of its owners."""
     limits = {}
     for key, workload in sorted(state.read_objects.get(_WORKLOADS, {}).items()):
         if b"maximumExecutionTimeSeconds" in workload.body and (found := _limit_of_workload(workload.body)):
@@ -150,7 +150,7 @@ _decode: Final = msgspec.json.Decoder(_Object).decode
 
 @lru_cache(maxsize=4096)
 def _limit_of_job(body: bytes) -> tuple[int | None, int] | None:
-    """When it started, and its seconds."""
+    """The start time of a Job and its deadline in seconds; None if it has no deadline or is suspended."""
     try:
         job = _decode(body)
         start = None if job.status.start_time is None else parse_rfc3339(job.status.start_time)
@@ -162,7 +162,7 @@ def _limit_of_job(body: bytes) -> tuple[int | None, int] | None:
 
 @lru_cache(maxsize=4096)
 def _limit_of_workload(body: bytes) -> tuple[_Limit, tuple[_Owner, ...]] | None:
-    """None unless it is admitted and has not finished."""
+    """The limit and the owners of a Workload; None unless it has a limit, is admitted and is unfinished."""
     try:
         workload = _decode(body)
         status, seconds = workload.status, workload.spec.maximum_execution_time_seconds

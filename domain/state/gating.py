@@ -1,7 +1,7 @@
-"""Gating: what holds an entity back before it is tried (PreEnqueue).
+"""Gating: the checks that an entity must pass before it is tried (PreEnqueue).
 
-One Pod that is held back holds back its whole entity. Source: kube-scheduler 1.37, plugins SchedulingGates,
-DynamicResources and GangScheduling; KEP-4671, KEP-6012.
+One gated Pod gates its whole entity. Source: kube-scheduler 1.37, plugins SchedulingGates, DynamicResources
+and GangScheduling; KEP-4671, KEP-6012.
 """
 
 import re
@@ -27,13 +27,15 @@ BELOW_MINIMUM = QueueGate(
 
 
 def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Pod) -> QueueGate | None:
-    """Why the `waiting` Pods of one entity are held back, by the first rule that does; None if none does.
+    """The first gate that keeps the `waiting` Pods of one entity from being tried; None if there is no gate.
 
     `root` is the group that the entity is named for, if that exists, and `oldest` the oldest of the Pods.
     """
+    # 1. A Pod has scheduling gates.
     if waiting.gated:
         first = state.pods[next(iter(waiting.gated))]
-        return _gates(first)
+        return _scheduling_gates(first)
+    # 2. The tree has no root: the Pods declare an invalid size, or a group is missing or badly nested.
     if root is None or root.parent is not None:
         assert oldest.group is not None
         if state.observed is not None and (
@@ -43,20 +45,27 @@ def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
         if state.schedules and (text := _unreadable_size(oldest)):
             return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
         return _incomplete(state.root_of(oldest.group))
+    # 3. The gang requires a topology that ganger cannot honour.
     if text := refused_topology(state, root):
         return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
     if state.schedules and state.of_other_schedulers(root):
-        return None  # the attempt fails, and so says that the names differ
+        return None  # no gate: the attempt fails, and reports that the Pods name different schedulers
+    # 4. Too few Pods exist for a quorum.
     if not state.forest.ready(root) and not leaders_are_enough(state, root):
         return BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
+    # 5. All pending Pods are being deleted.
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)
-    held = _held_for_claims(state)
-    return next((held[key] for key in waiting.pending if key in held), None) if held else None
+    # 6. A Pod waits for a claim.
+    gates = _claim_gates(state)
+    return next((gates[key] for key in waiting.pending if key in gates), None) if gates else None
 
 
 def leaders_are_enough(state: State, root: Group) -> bool:
-    """Whether `root` is tried although it has its minimum only with the followers of its pending Pods."""
+    """Whether `root` lacks its minimum, but reaches it with the followers of its pending leaders.
+
+    Followers are created only once their leader has a node. So the policy `gpu` tries such a gang anyway.
+    """
     if not root.followers or state.policy is None:
         return False
     members = state.members_of(root.key)
@@ -89,20 +98,23 @@ def _incomplete(chain: Chain) -> QueueGate:
 
 
 def gate_of_pod(state: State, pod: Pod) -> QueueGate | None:
-    """Why a Pod without a group is held back; None if nothing does."""
+    """The first gate that keeps a Pod without a group from being tried; None if there is no gate."""
     if pod.spec.gates:
-        return _gates(pod)
+        return _scheduling_gates(pod)
     if pod.deletion is not None:
         return _terminating(pod)
-    return _held_for_claims(state).get(pod.key)
+    return _claim_gates(state).get(pod.key)
 
 
-def _held_for_claims(state: State) -> dict[str, QueueGate]:
-    """In an observed cluster a missing claim may only be unread. There the cycle judges it."""
+def _claim_gates(state: State) -> dict[str, QueueGate]:
+    """The gates of the Pods that wait for a claim, by the key of the Pod.
+
+    An observed cluster has no such gates: a missing claim may just not have been read, so the cycle decides.
+    """
     return state.claims.held if state.observed is None else {}
 
 
-def _gates(pod: Pod) -> QueueGate:
+def _scheduling_gates(pod: Pod) -> QueueGate:
     names = " ".join(pod.spec.gates)
     return QueueGate(Lane.GATED, "SchedulingGates", f"waiting for scheduling gates: [{names}]")
 
@@ -112,12 +124,12 @@ def _terminating(pod: Pod) -> QueueGate:
 
 
 def minimum_in(text: str) -> int | None:
-    """The number of Pods in `text`; None if it is none that a gang can need."""
+    """The minimum of a gang that `text` states; None unless it is a positive number of at most 9 digits."""
     return int(text) or None if re.fullmatch("[0-9]{1,9}", text) else None
 
 
 def unreadable_minimum(pods: Iterable[Pod]) -> str | None:
-    """What is wrong with the minimum in the labels of one of `pods`; None if nothing, or they have none."""
+    """The error for the first of `pods` whose labels declare a gang with an invalid minimum, or None."""
     for pod in pods:
         labels = dict(pod.labels)
         if GANG_NAME not in labels:
@@ -130,7 +142,10 @@ def unreadable_minimum(pods: Iterable[Pod]) -> str | None:
 
 
 def _unreadable_size(pod: Pod) -> str | None:
-    """Why the group of `pod` is missing, if it is one of a LeaderWorkerSet: a readable size implies it."""
+    """The error for a `pod` of a LeaderWorkerSet whose group is missing; None for any other Pod.
+
+    A valid size annotation would imply the group, so the annotation must be at fault.
+    """
     labels = dict(pod.labels)
     name, index = (labels.get(f"{_LEADER_WORKER_SET}/{each}") for each in ("name", "group-index"))
     if not (name and index) or (pod.group or "").partition("/")[2] != f"{name}-{index}":

@@ -41,7 +41,7 @@ class Tree(msgspec.Struct, frozen=True):
             yield from child.groups()
 
     def has_minimum(self, members: Callable[[str], int]) -> bool:
-        """Whether it has its minimum if each PodGroup, by its key, has so many `members`."""
+        """Whether it has its minimum if `members` gives the number of Pods for the key of each PodGroup."""
         return self.toward_minimum(members) >= self.group.min_count
 
     def toward_minimum(self, members: Callable[[str], int]) -> int:
@@ -68,10 +68,10 @@ class Flaw(enum.Enum):
 
 
 class Chain(msgspec.Struct, frozen=True):
-    """A group and those above it: `groups` has the ones that exist, from the group itself upward.
+    """A group and its ancestors: `groups` has the groups that exist, from the group itself upward.
 
-    `missing` is the subject of the first one that does not exist. In a ring, the parent of the last one is
-    among `groups`.
+    `missing` is the subject of the first group that does not exist. In a ring, the parent of the last group
+    is among `groups`.
     """
 
     groups: tuple[Group, ...]
@@ -140,8 +140,8 @@ class Forest:
         """The name of the entity to which pending Pods of the PodGroup `key`, or below the composite `key`,
         belong.
 
-        It is the subject of the root. If a group above is missing, it is the subject of that one, so that all
-        Pods that wait for it are one entity. In a ring, or too deep down, it is the PodGroup's own.
+        It is the subject of the root. If a group above is missing, it is the subject of that group, so that
+        all Pods that wait for it are one entity. In a ring, or too deep down, it is the group's own subject.
         """
         if kind == POD_GROUP and self.is_alone(key):
             return f"{POD_GROUP}/{key}"
@@ -152,7 +152,7 @@ class Forest:
 
     def children(self, key: str) -> list[Group]:
         """The groups that name the composite `key` as their parent, in the order they are tried."""
-        return sorted(self._below.get(key, {}).values(), key=_turn)
+        return sorted(self._below.get(key, {}).values(), key=_child_order)
 
     def leaves(self, key: str) -> Iterator[Group]:
         """The PodGroups below the composite `key`, which need not exist."""
@@ -227,5 +227,5 @@ class Forest:
         return self._composites.get(above)
 
 
-def _turn(group: Group) -> tuple[int, str, str]:
+def _child_order(group: Group) -> tuple[int, str, str]:
     return (group.created_us, group.name, group.kind)

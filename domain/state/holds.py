@@ -1,4 +1,4 @@
-"""The holds of the policy `gpu`, as the log has them. `scheduling/gpu/holds` decides them."""
+"""Holds: the nodes that the policy `gpu` reserves for waiting gangs. `scheduling/gpu/holds` decides them."""
 
 from typing import TypeAlias
 
@@ -10,7 +10,7 @@ from ganger.domain.state.queue import LastOutcome, Queue
 
 
 class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A gang has held nodes without a break since `since_us`. This is its `room` now."""
+    """A gang has held nodes without a break since `since_us`. `room` is what is reserved for it now."""
 
     room: tuple[HeldRoom, ...]
     since_us: int

@@ -2,7 +2,7 @@
 
 It follows from the State and the time, so that no event is needed for it. A change that would end it stores
 it first, since Kubernetes does not take it back (`reducer._keep_condition`). Where ganger schedules a real
-cluster, they have it at once: nothing else tells their owner why they wait.
+cluster, the Pods have the condition at once: nothing else tells their owner why they wait.
 """
 
 from msgspec.structs import replace
@@ -34,7 +34,7 @@ def reports_incomplete(entity: Entity, now: int) -> bool:
 
 
 def reported(state: State, entity: Entity, pod: Pod) -> Condition:
-    """The condition of `pod`, which belongs to `entity`, once it has it."""
+    """The condition with which `pod` reports that the tree of its `entity` is incomplete."""
     assert pod.group is not None
     assert entity.reports_incomplete_us is not None
     assert entity.hold is not None

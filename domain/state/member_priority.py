@@ -1,4 +1,4 @@
-"""A group of an alpha version need not have a priority. Then it has that of its oldest member."""
+"""A group of an alpha version need not have a priority. Then it takes its oldest member's priority."""
 
 from msgspec.structs import replace
 

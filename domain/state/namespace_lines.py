@@ -10,21 +10,21 @@ class NamespaceLines:
 
     def __init__(self) -> None:
         self.lines: dict[Demand | None, dict[str, Line]] = {}
-        self._places: dict[str, tuple[Demand | None, SortKey]] = {}
+        self._filed_under: dict[str, tuple[Demand | None, SortKey]] = {}
 
     def copy(self) -> "NamespaceLines":
         other = NamespaceLines()
         for demand, lines in self.lines.items():
             other.lines[demand] = {namespace: line.copy() for namespace, line in lines.items()}
-        other._places = self._places.copy()
+        other._filed_under = self._filed_under.copy()
         return other
 
     def add(self, name: str, order: SortKey, demand: Demand | None = None) -> None:
-        self._places[name] = demand, order
+        self._filed_under[name] = demand, order
         insort(self.lines.setdefault(demand, {}).setdefault(order[NAMESPACE], []), (order, name))
 
     def discard(self, name: str) -> None:
-        if (place := self._places.pop(name, None)) is not None:
+        if (place := self._filed_under.pop(name, None)) is not None:
             demand, order = place
             lines = self.lines[demand]
             line = lines[order[NAMESPACE]]

@@ -269,7 +269,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
 
 def starting_or_ending(pods: Iterable[Pod]) -> list[str]:
-    """The keys of those that have a node but do not run yet, that are being deleted, or have a run time."""
+    """The keys of the `pods` that have a node but do not run yet, are being deleted, or have a run time."""
     return [
         pod.key
         for pod in pods
@@ -295,7 +295,7 @@ class AlphaOrigin(msgspec.Struct, frozen=True, gc=False, array_like=True):
 class Followers(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """`count` members that an operator makes only once the Pod named `leader` has its node.
 
-    They must be in its domain of `topology_key`. Without a `spec`, they are like it.
+    They must be in the leader's domain of `topology_key`. Without a `spec`, they have the leader's spec.
     """
 
     leader: str
@@ -319,13 +319,14 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     controller: str | None = None
     priority: int = 0
     is_preempted: bool = False
-    """Whether `pod` turned out to be a victim. Then its room is for the preemptor."""
+    """Whether `pod` turned out to be a victim. Then its capacity is meant for the preemptor."""
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """What a running gang lacks. `succeeded` counts the members of each PodGroup that none has followed yet.
+    """What a running gang lacks.
 
-    Since `short_us`, these and the members on nodes have been fewer than its minimum.
+    `succeeded` counts, for each PodGroup, the members that have succeeded and that no Pod has replaced yet.
+    Since `short_us`, these members and the members on nodes together have been fewer than its minimum.
     """
 
     expected: tuple[Vacancy, ...] = ()
@@ -436,7 +437,7 @@ class Members(Waiting, gc=False):
 
     @property
     def first(self) -> str:
-        """Any of them."""
+        """The key of any member."""
         return next(iter(self.pending or self.bound or self.foreign))
 
     def add(self, stage: PodStage, key: str) -> None:

@@ -15,7 +15,7 @@ BIND_TIMEOUT_US: Final = 600 * SECOND
 
 
 class NotReady(NamedTuple):
-    """A Pod `waits_for` something. Without that, its binding has failed. `error` is the text of a failure."""
+    """What a Pod `waits_for`, or None if its binding has failed. `error` is the message of a failure."""
 
     waits_for: str | None
     error: str
@@ -64,11 +64,11 @@ def binding_events(state: State, now: int) -> Iterator[BindingCompleted | Bindin
             failed.add(pod.uid)
             yield BindingFailed(group=pod.group, message=found.error, node=node, pod=pod.key, uid=pod.uid)
     if failed:
-        yield from _given_back(state, failed)
+        yield from _deallocations(state, failed)
 
 
-def _given_back(state: State, failed: set[str]) -> Iterator[DevicesDeallocated]:
-    """Free the claims that only the Pods with these uids use: a pending Pod holds no device."""
+def _deallocations(state: State, failed: set[str]) -> Iterator[DevicesDeallocated]:
+    """Free the claims that only the Pods with these uids use: a pending Pod keeps no device."""
     for key, claim in sorted(state.devices.claims.items()):
         consumers = {consumer.uid for consumer in claim.reserved_for}
         if claim.allocation is not None and consumers and consumers <= failed:

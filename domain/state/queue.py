@@ -1,8 +1,8 @@
 """The scheduling queue: what is pending, in which queue state, and what is tried next.
 
-An entity is a single Pod, or the root of a group tree with all of its pending Pods. Its lane, as the
-queue state is called on the wire, is a function of its fields and the time (`Queue.lane`). So no event is
-needed for a backoff to end, and the queue of any past moment can be shown.
+An entity is a single Pod, or the root of a group tree with all of its pending Pods. Its queue state, which
+the API calls its lane, is a function of its fields and the time (`Queue.lane`). So no event is needed for a
+backoff to end, and the queue can be shown for any past point in time.
 
 That function alone would do to find the next entity: `_first_due_by_search` does so. But it looks at every
 entity, and most of them can only be tried after some change. `Queue` keeps indexes, so that neither a
@@ -26,11 +26,11 @@ from ganger.domain.state.objects import copies
 from ganger.domain.state.refused import Demand, Refused, SortKey
 
 INCOMPLETE_REPORT_US = 300 * SECOND
-"""How long Pods of an incomplete tree are held before their condition says so: as long as kube-scheduler
-leaves anything in its queue of unschedulable Pods."""
+"""How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time
+for which kube-scheduler leaves a Pod in its queue of unschedulable Pods."""
 
 OWN_PLUGIN = "ganger"
-"""The plugin of a QueueGate that kube-scheduler does not have."""
+"""The plugin name of the gates that only ganger has."""
 
 Entry = TypeVar("Entry", bound=tuple[Any, ...])
 """An entry of a heap: sort keys, then the version and the name of an entity."""
@@ -58,7 +58,7 @@ class LastOutcome(enum.IntEnum):
 
 
 class QueueGate(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Why an entity may not be tried; `text` as kube-scheduler logs it."""
+    """Why an entity may not be tried yet (PreEnqueue). `text` is the message, as kube-scheduler logs it."""
 
     lane: Lane
     plugin: str
@@ -68,30 +68,30 @@ class QueueGate(msgspec.Struct, frozen=True, gc=False, array_like=True):
 class ChangeKind(enum.IntEnum):
     """The kinds of change that could help a refused entity, from rare to frequent.
 
-    An entity waits for one kind, which includes all that stand before it. Which changes of these kinds
-    could help is for the queueing hints to say. They may cause an attempt in vain, but never miss a change.
+    An entity that waits for one kind also waits for all kinds listed before it. The queueing hints decide
+    which changes of these kinds could help. A hint may cause a useless attempt, but never misses a change.
     """
 
     OWN = 0
     """A change of its own Pods and groups."""
     FREED = 1
-    """More is free on some node: the node was added or changed, or a Pod left it."""
+    """Some node has more free capacity: the node was added or changed, or a Pod left it."""
     MOVE = 2
     """Another node could be chosen, for example because a Pod was bound."""
     RULE = 3
-    """Only rules about other Pods see the change, for example the begin of a deletion."""
+    """Only rules about other Pods see the change, for example the start of a deletion."""
     CLAIM = 4
     """Only Pods with volumes or devices see the change, for example a new ResourceSlice."""
     ANY = 5
-    """A filter has failed on some node. It may not be asked about that node or device next time."""
+    """A filter has failed with an error. After any change, an attempt may not reach that node or device."""
 
 
 class Asks(NamedTuple):
     """What a refused entity asks for: nodes for `pods` Pods, which have the distinct `shapes`.
 
-    `keys` are the labels of the topology constraints below its root. Groups there choose a domain one after
-    the other, by all that is in use in it, so that any Pod in a domain can make a difference. Only the
-    policy `gpu` and `repeat_refusal` keep the `demand`.
+    `keys` are the node labels of the topology constraints below its root. The groups there choose their
+    topology domains one after the other, by the total usage of each domain. So any Pod in a domain can change
+    the result. Only the policy `gpu` and `repeat_refusal` keep the `demand`.
     """
 
     shapes: tuple[PodShape, ...]
@@ -101,7 +101,7 @@ class Asks(NamedTuple):
 
 
 class WakeCondition(NamedTuple):
-    """What the hints need to know of an entity, but for its number of Pods. Many entities share one."""
+    """What the hints need to know of an entity, except its number of Pods. Many entities have the same."""
 
     change_kind: ChangeKind
     shapes: tuple[PodShape, ...]
@@ -116,14 +116,18 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `timestamp`: when it was queued, or last tried. Under the policy `gpu`, since when it waits (`waits`).
     - `admitted_us`: under the policy `gpu`, since when Kueue has let it be tried; None without Kueue.
     - `due_us`: when its backoff ends.
-    - `attempts`: all of them. `unschedulable`, `errors`: those in a row that its backoff grows with.
-    - `last_attempt`: the position of its last attempt. `snapshot`: the position that this was decided on.
-    - `changed`: the last event about its own Pods and groups. `woken`: the first other one since the last
-      attempt that could help it.
-    - `findings`: a digest of what its last attempts found, of which the first stands at `findings_at`.
-    - `incomplete_us`: since when its Pods have had no root group; None if they have one.
-    - `is_short`: in a real cluster, some of its Pods hold nodes, but too few. It goes first in its priority.
-    - `gpus`: what its pending Pods request, unless the order is `oldest`; then 0.
+    - `attempts`: how often it was tried.
+    - `unschedulable`, `errors`: how many attempts in a row ended so. Its backoff grows with these counts.
+    - `verdict`: how its last attempt ended. `wakes_on`: the kind of change that could help it since.
+    - `last_attempt`: the position of its last attempt. `snapshot`: that of the State which the attempt saw.
+    - `changed`: the last event about its own Pods and groups.
+    - `woken`: the first event about other objects since the last attempt that could help it.
+    - `findings`: a digest of what its last attempt found. `findings_at`: the attempt that logged it in full.
+    - `hold`: the gate that keeps it from being tried, or None. It is no reservation of nodes (`State.holds`).
+    - `incomplete_us`: since when its Pods have had no root group; None if they have a root.
+    - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
+      Only set where ganger schedules a real cluster, or under the policy `gpu`.
+    - `gpus`: the GPUs that its pending Pods request; 0 without the policy `gpu`, or with the order `oldest`.
     """
 
     name: str
@@ -181,8 +185,8 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
 
 
-_NOTHING = Asks((), 0)
-_FEW = 32
+_NO_ASKS = Asks((), 0)
+_SPARE_ENTRIES = 32
 """Outdated entries that a heap may have, however few entities there are."""
 
 
@@ -193,19 +197,20 @@ class Queue:
 
         _waiting_for_change ──hint──▶ _by_due_time or _backoff_pods ──time──▶ _ready ◀── _untried
 
-    An entity that is held back, or that waits for a change of its own Pods, is in none of these: such a
-    change ends in `put`, which files the entity again. A change of another object asks the queueing hints
-    once for each distinct WakeCondition, not for each entity.
+    An entity that is gated, or that waits for a change of its own Pods, is in none of these indexes: such a
+    change ends in `put`, which indexes the entity again. After a change of another object, the queueing hints
+    are asked once for each distinct WakeCondition, not for each entity.
 
     **Versions.** A heap cannot drop an entry from its middle. So `put` gives the entity a new version and
-    leaves the old entry behind; an entry counts only if it has the entity's current version. The others are
-    dropped when they come to the top, or all at once when they are more than half of the heap (`_push`).
+    leaves the old entry behind; an entry counts only if it has the entity's current version. Outdated entries
+    are dropped when they come to the top, or all at once when they are more than half of the heap (`_push`).
 
     **Time goes forward.** `first_due` moves entries whose time has come to `_ready`, for good. If it is asked
-    about an earlier moment, it searches all entities instead.
+    about an earlier time, it searches all entities instead.
 
-    `last_changes[k]` is the position of the last change of kind `k`. Hints are asked for entities that wait,
-    not for one that is being tried. So each change of its kind after the snapshot causes another attempt.
+    `last_changes[k]` is the position of the last change of kind `k`. No hint is asked for an entity while
+    it is being tried. So any change of the kind that it waits for causes another attempt, if the change came
+    after the snapshot of its attempt.
 
     Under the policy `gpu`, a rejected entity is in `refused` too, and waits for no hint.
     """
@@ -219,13 +224,13 @@ class Queue:
         """Entities that are due at once, by name, with their versions. They are not in `_ready` yet: a group
         whose Pods are created one by one is sorted in once, when the next entity is asked for."""
         self._ready: list[tuple[SortKey, int, str]] = []
-        """A heap of what is due, in the order in which it is tried."""
+        """A heap of the entities that are due, in the order in which they are tried."""
         self._by_due_time: list[tuple[int, SortKey, int, str]] = []
-        """A heap of what is tried at the end of its backoff, by that time."""
+        """A heap of the entities that are tried when their backoff ends, by that time."""
         self._backoff_pods: list[tuple[int, SortKey, int, str]] = []
         """The same for refused single Pods, which are tried earlier if nothing else is due."""
         self._incomplete: list[tuple[int, int, str]] = []
-        """A heap of incomplete trees, by the time at which their Pods say so. These are held back."""
+        """A heap of incomplete trees, which are gated, by the time at which their Pods report that."""
         self._asks: dict[str, Asks] = {}
         """What each entity asked for in its last attempt."""
         self._waiting_for_change: list[dict[WakeCondition, dict[int, dict[str, None]]]] = [
@@ -240,7 +245,7 @@ class Queue:
         self.ungated = NamespaceLines()
         """Under the policy `gpu`, all entities that may be tried, whatever their demand."""
         self.candidates = NamespaceLines()
-        """The same by the demand for which they were refused, and without those that are set aside."""
+        """The same entities by the demand for which they were refused, except those that are set aside."""
 
     def configure(self, *, by_clock: bool, by_demand: bool) -> None:
         self.by_clock, self.by_demand = by_clock, by_demand
@@ -277,7 +282,10 @@ class Queue:
         return Lane.ACTIVE if awake else Lane.UNSCHEDULABLE
 
     def awake(self, entity: Entity) -> bool:
-        """Whether something has changed since its last attempt that could help it."""
+        """Whether a change since its last attempt could help `entity`.
+
+        If retries go by the clock, only a refused single Pod needs such a change.
+        """
         if self.by_clock and not (entity.is_pod and entity.rejected):
             return True
         return self.woken_at(entity) > entity.snapshot
@@ -291,39 +299,43 @@ class Queue:
         return self._asks[entity.name]
 
     def put(self, entity: Entity, asks: Asks | None = None) -> None:
-        """File `entity` in the index that fits its fields: to be called whenever they have changed.
+        """Put `entity` into the index that fits its fields. Call this whenever a field has changed.
 
         `asks` is what it asked for in an attempt that has just ended.
         """
+        # 1. Take it out of its old index. The new version outdates its entries in the heaps.
         name = entity.name
         self.entities[name] = entity
         self._newest_version += 1
         version = self._versions[name] = self._newest_version
         if self._wake_condition_of:
-            self._no_longer_waiting(name)
+            self._stop_waiting(name)
         if asks is not None:
             self._asks[name] = asks
+        # 2. The policy `gpu` keeps its own lines. An unchanged refused entity waits only there.
         if self.by_demand:
-            self._leave_lines(name)
+            self._remove_from_lines(name)
             if entity.hold is None:
-                waits_for_room = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
-                order, demand = entity.order(), self._asks[name].demand if waits_for_room else None
+                waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
+                order, demand = entity.order(), self._asks[name].demand if waits_for_capacity else None
                 self.ungated.add(name, order)
                 self.candidates.add(name, order, demand)
                 if entity.rejected:
                     self.refused.add(name, order, demand)
-                if waits_for_room:
+                if waits_for_capacity:
                     return
+        # 3. A gated entity is not tried. Only the time at which it reports an incomplete tree is indexed.
         if entity.hold is not None:
             if (reports_incomplete := entity.reports_incomplete_us) is not None:
                 self._push(self._incomplete, (reports_incomplete, version, name))
             return
+        # 4. Any other entity is due at once, or after its backoff, or it waits for a change.
         if entity.verdict is LastOutcome.UNTRIED:
             self._untried[name] = version
         elif self.awake(entity):
-            self._await_due(entity)
+            self._push_to_backoff(entity)
         elif entity.wakes_on is not ChangeKind.OWN:
-            shapes, pods, keys, _ = self._asks.get(name, _NOTHING)
+            shapes, pods, keys, _ = self._asks.get(name, _NO_ASKS)
             wake_condition = WakeCondition(entity.wakes_on, shapes, keys)
             by_size = self._waiting_for_change[entity.wakes_on].setdefault(wake_condition, {})
             by_size.setdefault(pods, {})[name] = None
@@ -342,11 +354,11 @@ class Queue:
         if self.entities.pop(name, None) is not None:
             del self._versions[name]
             self._untried.pop(name, None)
-            self._no_longer_waiting(name)
+            self._stop_waiting(name)
             self._asks.pop(name, None)
-            self._leave_lines(name)
+            self._remove_from_lines(name)
 
-    def _leave_lines(self, name: str) -> None:
+    def _remove_from_lines(self, name: str) -> None:
         for lines in (self.refused, self.ungated, self.candidates):
             lines.discard(name)
 
@@ -355,7 +367,7 @@ class Queue:
         self.last_changes[kind] = position
 
     def last_change_of(self, kind: ChangeKind) -> int:
-        """The position of the last change of `kind` or of a rarer one; 0 if there was none."""
+        """The position of the last change of `kind` or of a rarer kind; 0 if there was none."""
         return max(self.last_changes[1 : kind + 1], default=0)
 
     def change_kind(self, kind: ChangeKind, position: int) -> None:
@@ -386,19 +398,19 @@ class Queue:
                 del self._wake_condition_of[name]
                 entity = self.entities[name]
                 entity.woken = position
-                self._await_due(entity)
+                self._push_to_backoff(entity)
         if not by_size:
             del self._waiting_for_change[wake_condition.change_kind][wake_condition]
 
     def wake_entity(self, name: str, position: int) -> None:
         """Wake one entity, if it waits for a change of other objects."""
-        if self._no_longer_waiting(name):
+        if self._stop_waiting(name):
             entity = self.entities[name]
             entity.woken = position
-            self._await_due(entity)
+            self._push_to_backoff(entity)
 
-    def _no_longer_waiting(self, name: str) -> bool:
-        """Remove `name` from `_waiting_for_change`; whether it was there."""
+    def _stop_waiting(self, name: str) -> bool:
+        """Remove `name` from `_waiting_for_change`, and return whether it was there."""
         found = self._wake_condition_of.pop(name, None)
         if found is None:
             return False
@@ -411,14 +423,14 @@ class Queue:
                 del self._waiting_for_change[wake_condition.change_kind][wake_condition]
         return True
 
-    def _await_due(self, entity: Entity) -> None:
-        """File an entity that is tried once its backoff is over."""
+    def _push_to_backoff(self, entity: Entity) -> None:
+        """Index an entity that is tried once its backoff is over."""
         heap = self._backoff_pods if entity.is_pod and entity.rejected else self._by_due_time
         self._push(heap, (entity.due_us, entity.order(), self._versions[entity.name], entity.name))
 
     def _push(self, heap: list[Entry], entry: Entry) -> None:
         """Add `entry` to `heap`, after dropping the outdated entries if they are the larger part."""
-        if len(heap) > 2 * len(self._versions) + _FEW:
+        if len(heap) > 2 * len(self._versions) + _SPARE_ENTRIES:
             heap[:] = filter(self._is_current, heap)
             heapq.heapify(heap)
         heapq.heappush(heap, entry)
@@ -430,21 +442,24 @@ class Queue:
         """The entity to try at `now`: the head of the active lane; if that is empty, the single
         Pod that is first in backoff (kube-scheduler's SchedulerPopFromBackoffQ)."""
         self._sort_untried()
+        # 1. Entities whose backoff has ended become ready.
         for heap in (self._by_due_time, self._backoff_pods):
             while (entry := self._head(heap)) is not None and entry[0] <= now:
                 heapq.heappop(heap)
                 heapq.heappush(self._ready, (entry[1], entry[2], entry[3]))
+        # 2. The first ready entity is next.
         if (ready := self._head(self._ready)) is not None:
             entity = self.entities[ready[-1]]
             if self.lane(entity, now) is Lane.ACTIVE:
                 return entity
             return self._first_due_by_search(now)  # `now` is earlier than in a call before
+        # 3. No entity is ready, so a single Pod may leave its backoff early.
         in_backoff = self._head(self._backoff_pods)
         return None if in_backoff is None else self.entities[in_backoff[-1]]
 
     @property
     def several_due(self) -> bool:
-        """Whether more than one entity may be due at the moment that `first_due` was last asked about."""
+        """Whether more than one entity may be due at the time that `first_due` was last asked about."""
         self._sort_untried()
         return len(self._ready) + len(self._backoff_pods) > 1 or bool(self.refused.lines)
 
@@ -455,7 +470,7 @@ class Queue:
         self._untried.clear()
 
     def _head(self, heap: list[Entry]) -> Entry | None:
-        """The first current entry, after dropping the outdated ones before it."""
+        """The first current entry, after dropping the outdated entries before it."""
         while heap:
             entry = heap[0]
             if self._is_current(entry):
@@ -464,7 +479,7 @@ class Queue:
         return None
 
     def _first_due_by_search(self, now: int) -> Entity | None:
-        """`first_due` without the indexes, at any moment."""
+        """`first_due` without the indexes. It is right for any `now`."""
         active = [entity for entity in self.entities.values() if self.lane(entity, now) is Lane.ACTIVE]
         if active:
             return min(active, key=Entity.order)
@@ -476,8 +491,10 @@ class Queue:
         return min(early, key=lambda entity: (entity.due_us, entity.order()), default=None)
 
     def next_due(self) -> int | None:
-        """The earliest moment at which an entity can be tried if no event comes before; 0 if one can be tried
-        at once, None if all wait for a change."""
+        """The earliest time at which an entity can be tried, unless an event comes first.
+
+        It is 0 if an entity can be tried at once, and None if all entities wait for a change.
+        """
         self._sort_untried()
         if self._head(self._ready) is not None or self._head(self._backoff_pods) is not None:
             return 0
@@ -485,7 +502,7 @@ class Queue:
         return None if entry is None else entry[0]
 
     def next_incomplete_report(self, now: int) -> int | None:
-        """The earliest moment after `now` at which a condition says that a tree is incomplete."""
+        """The earliest time after `now` at which a condition says that a tree is incomplete."""
         while (entry := self._head(self._incomplete)) is not None and entry[0] <= now:
             heapq.heappop(self._incomplete)
         return None if entry is None else entry[0]
@@ -497,9 +514,9 @@ class Queue:
         lanes = {name: self.lane(entity, now) for name, entity in self.entities.items()}
         rank = {lane: number for number, lane in enumerate(Lane)}
 
-        def turn(entity: Entity) -> tuple[int, int, tuple[Any, ...]]:
+        def sort_key(entity: Entity) -> tuple[int, int, tuple[Any, ...]]:
             lane = lanes[entity.name]
             return rank[lane], entity.due_us if lane is Lane.BACKOFF else 0, order(entity)
 
-        for entity in sorted(self.entities.values(), key=turn):
+        for entity in sorted(self.entities.values(), key=sort_key):
             yield lanes[entity.name], entity

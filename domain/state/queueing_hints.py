@@ -1,19 +1,20 @@
 """Queueing hints: which refused entities a change could help.
 
-A refused entity waits until an attempt could come out otherwise. Its WakeCondition says what for: the shapes
-of its Pods, and a kind of change. The reducer calls a function of this module for each change of a node or of
-a Pod on one, and this wakes the entities that the change could help. Three rules keep it from waking all:
+A refused entity waits until an attempt could have another result. Its WakeCondition says what it waits for:
+the shapes of its Pods, and a kind of change. For each change of a node, or of a Pod on a node, the reducer
+calls a function of this module, which wakes the entities that the change could help. Three rules keep it
+from waking all entities:
 
-- **Only nodes that could have the Pod.** A change on one node helps a shape only if a Pod of it could be
-  there if the node were empty. Preemption looks at no other nodes either.
-- **Pods that are alike need more free resources.** If a node had enough free for k of them already, one with
-  k Pods or fewer does not lack what was freed there. So a hint is a number, `beyond`: entities with more Pods
-  than that are woken. 0 wakes all, None wakes none.
-- **Pods that differ depend on each other.** Where the first one goes can decide whether the next one fits. So
-  such a group is woken by all that can change a score.
+- **Only eligible nodes count.** A node is eligible for a shape if a Pod of that shape could run there when
+  the node is empty. Capacity on any other node cannot help, and preemption looks at no other node either.
+- **Identical Pods need more free capacity.** If a node had capacity for k such Pods already, more capacity
+  there cannot help an entity with k Pods or fewer. So a hint is a number, `beyond`: entities with more Pods
+  than that are woken. 0 wakes all entities, and None wakes no entity.
+- **Pods that differ depend on each other.** The node of the first Pod can decide whether the next Pod fits.
+  So such a group is woken by every change that can alter a score.
 
 Rules about other Pods (affinity, spreading) see more than one node. Where it would take long to find out
-whether they matter, the entity is woken: an attempt in vain is harmless, a missed change is not.
+whether they matter, the entity is woken: a useless attempt is harmless, a missed change is not.
 
 Sources: the hints of kube-scheduler 1.37's plugins; for groups
 docs/decisions/0008-no-attempt-without-a-reason.md.
@@ -49,7 +50,7 @@ def change_that_helps(state: State, entity: Entity, pods: Sequence[Pod], asks: A
     """The kind of change that could help `pods`, which were refused as `entity`.
 
     The cheapest answer is FREED, since most events free nothing. It is right if the Pods are alike for every
-    filter: then as many of them fit, whichever nodes the first ones take.
+    filter: then the same number of Pods fits, whichever nodes the first Pods take.
     """
     if state.has_claims(pods):
         return ChangeKind.CLAIM
@@ -61,7 +62,8 @@ def change_that_helps(state: State, entity: Entity, pods: Sequence[Pod], asks: A
     if not state.has_terms and not state.config.added_plugins:
         return ChangeKind.FREED if len(asks.shapes) == 1 else ChangeKind.MOVE
     if entity.is_pod and state.has_terms:
-        # A binding can help: to preempt the bound Pod evicts its unit, which may keep this one off elsewhere.
+        # A binding can help. Preempting the bound Pod evicts its whole unit, and another Pod of that unit
+        # may be what keeps this Pod off a node.
         return ChangeKind.MOVE
     are_alike = len(asks.shapes) == 1 and len({pod.spec.peer for pod in pods}) <= 1
     return ChangeKind.FREED if are_alike else ChangeKind.MOVE
@@ -76,7 +78,7 @@ def is_constrained(state: State, entity: Entity) -> bool:
 
 
 def pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
-    """A Pod is not on `node` any more, or not nominated to it."""
+    """Wake the entities that could gain because a Pod has left `node`, or has lost its nomination there."""
     queue = state.queue
     if spec.peer.terms is not None:  # its anti-affinity may have kept Pods off other nodes, too
         queue.change_kind(ChangeKind.FREED, position)
@@ -84,28 +86,31 @@ def pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) ->
     queue.note(ChangeKind.FREED, position)
     if not queue.any_waits_for_change:
         return
+    # 1. Wake the entities that are nominated to the node, and all that need volumes or devices.
     nominated_node_changed(state, node, position)
     for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):  # its claims may be free on all nodes now
         queue.wake(wake_condition, position)
     if node not in state.nodes:
         return
     facts = state.nodes.facts(node)
+    # 2. Wake the entities with more Pods than fitted on the node before. A freed host port helps any number.
     freed = {PODS: 1, **{resource: int(amount) for resource, amount in spec.shape.requests}}
     before = _free_before(state, facts, freed)
     for wake_condition in queue.wake_conditions():
         beyond = None
         for shape in wake_condition.shapes:
-            if _could(state, facts, shape):
+            if _is_eligible(state, facts, shape):
                 ports = ports_conflict(spec.shape.host_ports, shape.host_ports)
-                beyond = _smaller(beyond, 0 if ports else _had_capacity_for(shape, before))
+                beyond = _wider_hint(beyond, 0 if ports else _had_capacity_for(shape, before))
+        # 3. Some entities also depend on scores, or on rules about the Pod that has left.
         if wake_condition.change_kind is not ChangeKind.FREED:
-            beyond = _smaller(beyond, _beyond_for_pod(state, wake_condition, facts, spec.peer))
+            beyond = _wider_hint(beyond, _hint_for_pod(state, wake_condition, facts, spec.peer))
         if beyond is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
 
 def pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
-    """A Pod is on `node` now, or nominated to it."""
+    """Wake the entities that could gain because a Pod is on `node` now, or is nominated to it."""
     queue = state.queue
     if spec.peer.terms is not None:
         queue.change_kind(ChangeKind.MOVE, position)
@@ -117,17 +122,17 @@ def pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> 
     for wake_condition in queue.wake_conditions(ChangeKind.MOVE):
         if spec.volumes is not None and wake_condition.change_kind is ChangeKind.CLAIM:
             queue.wake(wake_condition, position)  # a volume that both use counts once toward the limit
-        elif (beyond := _beyond_for_pod(state, wake_condition, facts, spec.peer)) is not None:
+        elif (beyond := _hint_for_pod(state, wake_condition, facts, spec.peer)) is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
 
 def pod_changed(
     state: State, node: str, before: SchedulingSpec, after: SchedulingSpec, position: int
 ) -> None:
-    """A Pod on `node` has another manifest."""
+    """Wake the entities that could gain because the spec of a Pod on `node` has changed."""
     if before.priority != after.priority or before.peer.terms != after.peer.terms:
         state.queue.change_kind(ChangeKind.FREED, position)
-    elif _use(before.shape) != _use(after.shape):
+    elif _usage_of(before.shape) != _usage_of(after.shape):
         pod_removed(state, node, before, position)
         pod_placed(state, node, after, position)
     elif before.peer != after.peer:
@@ -140,7 +145,7 @@ def pod_deletion_began(state: State, spec: SchedulingSpec, position: int) -> Non
 
 
 def nominated_node_changed(state: State, node: str, position: int) -> None:
-    """Wake the entities that are nominated to `node`: their preemption may be over, or in vain."""
+    """Wake the entities that are nominated to `node`: their preemption may be over, or have failed."""
     for key in state.nominated:
         pod = state.pods[key]
         if pod.nominated == node and (entity := state.entity_of(pod)) is not None:
@@ -152,7 +157,7 @@ def unit_gained_pod(state: State, pod: Pod, position: int) -> None:
 
     A unit in disruption mode `all` is evicted as a whole. If a user deleted the Pod that a group waits for,
     kube-scheduler sees no ongoing preemption. So it tries the group again by the clock, and evicts the Pods
-    that the unit has gained meanwhile. Single Pods it tries again only after an event that could help them.
+    that the unit has gained meanwhile. It retries a single Pod only after an event that could help.
     """
     if pod.group is None or not state.nominated:
         return
@@ -168,13 +173,13 @@ def unit_gained_pod(state: State, pod: Pod, position: int) -> None:
 
 
 def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> None:
-    """Wake the entities with rules about Pods like one of `peers`."""
+    """Wake the entities with affinity or spread rules that match one of `peers`."""
     queue = state.queue
     queue.note(ChangeKind.RULE, position)
     for wake_condition in queue.wake_conditions(ChangeKind.RULE):
         beyond = None
         for peer in peers:
-            beyond = _smaller(beyond, _beyond_for_rules(state, wake_condition, peer))
+            beyond = _wider_hint(beyond, _hint_for_rules(state, wake_condition, peer))
         if beyond is not None:
             queue.wake(wake_condition, position, beyond=beyond)
 
@@ -185,8 +190,9 @@ def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> Non
 def claim_object_changed(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
     """An object of `kind` was added, changed or deleted. The reducer itself wakes the Pods that name it.
 
-    A claim can help a single Pod that does not name it only if it `was_in_use`, with something that it may
-    have given up. What it takes can change the choices for the first members of a group.
+    A claim can help a single Pod that does not name it only if the claim `was_in_use`: it may have released a
+    volume or devices. A claim that takes them can still help a group, whose first members may then go to
+    other nodes.
     """
     queue = state.queue
     if kind == DEVICE_CLASS.name:  # it may serve an extended resource of Pods without claims
@@ -202,7 +208,7 @@ def claim_object_changed(state: State, kind: str, position: int, *, was_in_use: 
 
 
 def use_of_claim(state: State, kind: str, key: str) -> object:
-    """What other Pods can miss because a claim has it; None if there is nothing, or if it is no claim."""
+    """What the claim `key` keeps from other Pods, to compare before and after a change; None if nothing."""
     if kind == RESOURCE_CLAIM.name and key in state.devices.claims:
         return state.devices.claims[key].allocation
     if kind == PERSISTENT_VOLUME_CLAIM.name and (key in state.claims.cluster.users or state.nominated):
@@ -241,43 +247,45 @@ def _node_changed(state: State, before: NodeFacts | None, after: NodeFacts, posi
     queue = state.queue
     queue.note(ChangeKind.FREED, position)
     nominated_node_changed(state, after.name, position)
-    # It may be in another domain. Plugins of other packages are not asked: a log is read without them.
-    opened = bool(state.config.added_plugins) or (
+    # An eligible node can help even without more capacity. New labels may put it into another topology
+    # domain, or a plugin of another package may accept it now. Such plugins are not asked, since a log is
+    # read without them.
+    helps_if_eligible = bool(state.config.added_plugins) or (
         before is not None and before.labels != after.labels and state.has_terms
     )
     for wake_condition in queue.wake_conditions():
-        now = [shape for shape in wake_condition.shapes if _could(state, after, shape)]
+        shapes = [shape for shape in wake_condition.shapes if _is_eligible(state, after, shape)]
         if wake_condition.change_kind is ChangeKind.FREED:
-            helps = any(opened or _gained(state, shape, before, after) for shape in now)
+            helps = any(helps_if_eligible or _has_improved(state, shape, before, after) for shape in shapes)
         elif wake_condition.change_kind is ChangeKind.MOVE:
             # The score of an image depends on how many of all nodes have it.
             changes_images = before is None or before.images != after.images
-            helps = changes_images or bool(now) or _any_could_have(state, before, wake_condition)
+            helps = changes_images or bool(shapes) or _is_eligible_for_any(state, before, wake_condition)
         else:
             helps = True
         if helps:
             queue.wake(wake_condition, position)
 
 
-def _could(state: State, node: NodeFacts, shape: PodShape) -> bool:
+def _is_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
     """Whether a Pod of `shape` could be on `node` if the node were empty, by one of the profiles."""
-    return _hint_of_filters()(node, shape, state.config.disabled_somewhere)
+    return _eligibility_check()(node, shape, state.config.disabled_somewhere)
 
 
 @cache
-def _hint_of_filters() -> Callable[[NodeFacts, PodShape, Container[str]], bool]:
+def _eligibility_check() -> Callable[[NodeFacts, PodShape, Container[str]], bool]:
     from ganger.domain.nodes.eligibility import could_have  # many folds need no plugins
 
     return could_have
 
 
-def _any_could_have(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:
-    return node is not None and any(_could(state, node, shape) for shape in wake_condition.shapes)
+def _is_eligible_for_any(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:
+    return node is not None and any(_is_eligible(state, node, shape) for shape in wake_condition.shapes)
 
 
-def _gained(state: State, shape: PodShape, before: NodeFacts | None, after: NodeFacts) -> bool:
-    """Whether a node that could have `shape` could not before, or had less of what it requests."""
-    if before is None or not _could(state, before, shape):
+def _has_improved(state: State, shape: PodShape, before: NodeFacts | None, after: NodeFacts) -> bool:
+    """Whether a node that is eligible for `shape` is newly so, or has more of a resource that it requests."""
+    if before is None or not _is_eligible(state, before, shape):
         return True
     return any(
         int(after.allocatable.get(resource, 0)) > int(before.allocatable.get(resource, 0))
@@ -289,8 +297,10 @@ def _gained(state: State, shape: PodShape, before: NodeFacts | None, after: Node
 
 
 def _free_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> dict[str, int]:
-    """What was free on a node before `freed` was, of the same resources; negative if more was in use than
-    there is. Pods that are nominated to the node count."""
+    """The free amount of each resource in `freed`, before those amounts were freed on the node.
+
+    It is negative if the node was overcommitted. Pods that are nominated to the node count as using it.
+    """
     used = state.nodes.used(facts.name)
     shapes = [pod.spec.shape for key in state.nominated if (pod := state.pods[key]).nominated == facts.name]
     for shape in shapes:
@@ -303,12 +313,12 @@ def _free_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> di
 
 
 def _had_capacity_for(shape: PodShape, free: Mapping[str, int]) -> int:
-    """How many Pods of `shape` would fit into `free`, by the resources that it has."""
+    """How many Pods of `shape` would fit into `free`. Resources that `free` does not name set no limit."""
     return pods_that_fit((free[name], int(n)) for name, n in ((PODS, 1), *shape.requests) if name in free)
 
 
-def _use(shape: PodShape) -> PodShape:
-    """`shape` with nothing but what a Pod of it uses on its node."""
+def _usage_of(shape: PodShape) -> PodShape:
+    """`shape` reduced to what its Pod uses on a node: resources and host ports."""
     return PodShape(
         requests=shape.requests,
         scored_cpu=shape.scored_cpu,
@@ -317,30 +327,32 @@ def _use(shape: PodShape) -> PodShape:
     )
 
 
-# What choices and rules see
+# Hints from scores, and from rules about other Pods
 
 
-def _beyond_for_pod(state: State, wake_condition: WakeCondition, facts: NodeFacts, peer: Peer) -> int | None:
+def _hint_for_pod(state: State, wake_condition: WakeCondition, facts: NodeFacts, peer: Peer) -> int | None:
     """The hint for a Pod like `peer` that was placed on a node, or removed from it.
 
-    This changes scores. They do not matter to a single Pod, which fits or not whatever the scores are.
+    Such a change alters scores. They do not decide whether a single Pod fits, so the hint is often 1.
     """
     if wake_condition.change_kind is ChangeKind.ANY:
         return 0
     if wake_condition.change_kind >= ChangeKind.RULE:
-        beyond = _beyond_for_rules(state, wake_condition, peer)
+        beyond = _hint_for_rules(state, wake_condition, peer)
         if beyond is not None:
             return beyond
     if any(key in facts.labels for key in wake_condition.keys):
-        return 0  # groups below the root choose a domain by all that is in use there
-    if wake_condition.change_kind < ChangeKind.CLAIM and not _any_could_have(state, facts, wake_condition):
+        return 0  # groups below the root choose a topology domain by its total usage
+    if wake_condition.change_kind < ChangeKind.CLAIM and not _is_eligible_for_any(
+        state, facts, wake_condition
+    ):
         return None
-    # With affinity rules around, a single Pod may preempt the new one, and with it a unit that keeps it off.
+    # With affinity rules around, a single Pod may preempt the new Pod, and so a unit that blocks it.
     return 0 if state.has_terms else 1
 
 
-def _beyond_for_rules(state: State, wake_condition: WakeCondition, peer: Peer) -> int | None:
-    """The same by the rules about other Pods alone. Preferences do not matter to a single Pod."""
+def _hint_for_rules(state: State, wake_condition: WakeCondition, peer: Peer) -> int | None:
+    """The hint from the rules that match `peer`. Preferences do not matter to a single Pod."""
     beyond = None
     for shape in wake_condition.shapes:
         if _requires(state, shape, peer):
@@ -382,8 +394,8 @@ def _spreads(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
     )
 
 
-def _smaller(one: int | None, other: int | None) -> int | None:
-    """The smaller of two hints, which wakes more."""
+def _wider_hint(one: int | None, other: int | None) -> int | None:
+    """Of two hints, the hint that wakes more entities: the smaller number."""
     if one is None or other is None:
         return other if one is None else one
     return min(one, other)

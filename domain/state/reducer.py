@@ -177,7 +177,7 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
         pod.condition = scheduled_since(at)
     elif pod.spec.gates:
         pod.condition = Condition("False", "SchedulingGated", GATED_MESSAGE, at)
-        if pod.group is not None:  # it holds back the others, which then stop saying that a group is missing
+        if pod.group is not None:  # it gates the other members, which then stop reporting a missing group
             _, others = state.queued_with(pod.group)
             _keep_conditions(state, others.pending, position, at)
     state.pods[pod.key] = pod
@@ -378,7 +378,7 @@ def _pod_placed(state: State, placed: ev.PodPlaced, position: int, at: int) -> N
 
 
 def _put_on_node(state: State, pod: Pod, node: str, position: int, at: int) -> None:
-    """Put `pod`, which has no node, on `node`, and bring up to date what waits."""
+    """Put `pod`, which has no node, on `node`, and bring the queue up to date."""
     nominated = pod.nominated if pod.key in state.nominated else None
     state.bind(pod, str(state.name_of_node(node)))
     pod.revision, pod.wait = position, None
@@ -393,7 +393,10 @@ def _put_on_node(state: State, pod: Pod, node: str, position: int, at: int) -> N
 
 
 def _verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, at: int) -> None:
-    """Show the condition, and take a refusal for an attempt: it is tried again once something changes."""
+    """Record a condition that was observed on a Pod or a group.
+
+    Where ganger does not decide, a refusal counts as an attempt: the entity then waits for a change.
+    """
     kind, _, key = verdict.subject.partition("/")
     condition = Condition(
         "True" if verdict.status == "True" else "False", verdict.reason, verdict.message, verdict.since
@@ -431,7 +434,7 @@ def _show_verdict(state: State, pod: Pod, kind: str, condition: Condition) -> No
 
 
 def _refused_elsewhere(state: State, entity: Entity, verdict: ev.VerdictObserved, position: int) -> None:
-    """Another scheduler has refused `entity` on what the log holds up to here."""
+    """Another scheduler has refused `entity`. Treat that as an attempt on the State at `position`."""
     asks = asks_of(state, entity)
     entity.snapshot = position
     entity.verdict = LastOutcome.REJECTED
@@ -471,7 +474,7 @@ def _pod_evicted(state: State, evicted: ev.PodEvicted, position: int, _: int) ->
 
 
 def _pod_spared(state: State, pod: Pod, position: int) -> None:
-    """Undo the eviction of `pod`. A preemptor that has counted on its room must look again."""
+    """Undo the eviction of `pod`. A preemptor that has counted on its capacity must be tried again."""
     if pod.disruption is None or pod.deletion_observed:
         raise CorruptLog(f"Pod {pod.key} cannot be spared: it does not wait to be deleted")
     state.remove_pod(pod)
@@ -511,19 +514,19 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
         # An entity ends when its Pods are assumed, so only they can remember how often they came back.
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
-        entity.timestamp, entity.admitted_us = at, None  # a gang that cannot be bound must not hold for ever
+        entity.timestamp, entity.admitted_us = at, None  # it must not reserve nodes for ever
         entity.due_us = end_of_backoff(state, at, entity.errors, asks_of(state, entity).pods)
         if entity.is_short and entity.errors == 1:
-            entity.due_us = at  # before another gang takes its room
+            entity.due_us = at  # before another gang takes its capacity
         state.queue.put(entity)
     if state.schedules and assumed is not None:
         _end_backoffs(state, assumed, at)
 
 
 def _end_backoffs(state: State, since: int, at: int) -> None:
-    """What was refused while a failed binding held room, from `since` on, may be tried at once.
+    """End the backoff of the entities that were refused from `since` on, while a failed binding used a node.
 
-    Otherwise its pause could end each time just after the gang that can never be bound took the room again.
+    Otherwise their backoff could always end just after a gang that can never be bound took the node again.
     """
     for entity in list(state.queue.entities.values()):
         if entity.rejected and entity.timestamp >= since and entity.due_us > at:
@@ -677,7 +680,7 @@ def _keep_condition(state: State, pod: Pod, at: int) -> bool:
 
 
 def _victim_priority_changed(state: State, group: Group, position: int) -> None:
-    """Wake everything if Pods below `group` are on nodes: as victims they have the priority of its root."""
+    """Wake all entities if Pods below `group` are on nodes: as victims they have the priority of its root."""
     if any(state.members_of(leaf).bound for leaf in state.leaves_of(group.kind, group.key)):
         state.queue.change_kind(ChangeKind.FREED, position)
 
@@ -698,7 +701,11 @@ def _cluster_observed(state: State, observed: ev.ClusterObserved, position: int,
 
 
 def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
-    """Other Pods are ganger's now. The queue begins anew, and what it will not carry out is taken back."""
+    """Follow a change of which Pods ganger schedules or may evict.
+
+    The queue begins anew. Decisions that ganger will no longer carry out are taken back.
+    """
+    # 1. Take the unbound and the evicted Pods out of all counts, while the old rules still apply.
     keys = [key for key, pod in state.pods.items() if pod.bound_to is None or key in state.evicted]
     pods = [state.pod_to_change(key) for key in keys]
     for pod in pods:
@@ -706,10 +713,12 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
     for name in list(state.queue.entities):
         state.queue.drop(name)
     state.follow(observed)
+    # 2. If ganger schedules nothing now, forget its unconfirmed choices of volumes and devices.
     for kind, objects in () if state.schedules else sorted(state.other_objects.items()):
         for kept in (each for each in objects.values() if each.observed):
             kept.body, kept.observed, kept.revision = kept.observed, b"", position
             _claim_object_changed(state, kind, kept.key, position, at)
+    # 3. Undo the assumed bindings and the evictions that will not be carried out, and count the Pods again.
     for pod in pods:
         node = pod.node
         if pod.assumed is not None and pod.spec.scheduler not in state.schedules:
@@ -722,6 +731,7 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
     state.recount_gpus()
     state.recount_gpus()
     state.recount_gpus_in_use()
+    # 4. Fill the queue again.
     for pod in pods:
         update_entity(state, pod, position, at)
     note_all_vacancies(state, at)
@@ -862,6 +872,7 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
     facts = state.claim_objects(kind)
     if facts is None:
         return
+    # 1. Update the facts, and wake the entities that the change could help.
     used = hints.use_of_claim(state, kind, key)
     nodes = (
         state.devices.pools.nodes_of_pool(key)
@@ -874,6 +885,7 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
         facts.put(kind, key, kept.current())
     was_in_use = used is not None and used != hints.use_of_claim(state, kind, key)
     hints.claim_object_changed(state, kind, position, was_in_use=was_in_use)
+    # 2. Check the gates of the pending Pods that name the object, and count claimed GPUs again.
     users = [state.pods[pod] for pod in state.claims.pending_for(f"{kind}/{key}")]
     for pod in users:
         state.recheck_claims(pod)
@@ -881,6 +893,7 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
         users += state.recount_gpus(nodes=nodes | state.devices.pools.nodes_of_pool(key))
     elif kind in ("ResourceClaim", "DeviceClass"):
         users += state.recount_gpus(key if kind == "ResourceClaim" else None)
+    # 3. Update each entity of these Pods once.
     for pod in {
         state.entity_name(pod): pod for pod in users if state.stage_of(pod) is PodStage.PENDING
     }.values():

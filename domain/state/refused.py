@@ -1,7 +1,7 @@
 """The refused entities under the policy `gpu`, by what they need.
 
-No hint wakes them. The cycle asks of each demand whether there is room for it now (`scheduling/gpu/retry`),
-so that a thousand entities which need the same cost as much as one.
+No queueing hint wakes them. Instead, the cycle checks once for each distinct demand whether the free capacity
+could meet it (`scheduling/gpu/retry`). So a thousand entities with the same demand cost as much as one.
 """
 
 from bisect import bisect_left, insort
@@ -10,17 +10,19 @@ from typing import Final, NamedTuple, TypeAlias
 from ganger.domain.kube.pod_shape import PodShape
 
 SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
+"""The order of the queue, as `Entity.order` gives it."""
 NAMESPACE: Final = 5
-"""Where a SortKey has the namespace."""
+"""The index of the namespace in a SortKey."""
 Line: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 
 
 class Demand(NamedTuple):
-    """An entity starts only if `needed` of its Pods get a place. `counts` are those of each shape.
+    """The least that an entity needs to start: nodes for `needed` of its pending Pods.
 
-    With a `topology_key`, the places must be in one domain of that label. Entities that Kueue has
-    admitted stand in lines of their own, since they may hold nodes before older ones.
+    `counts` has the number of its pending Pods of each shape. With a `topology_key`, the nodes must be in one
+    topology domain of that label. `is_admitted` gives the entities that Kueue has admitted lines of their
+    own, since they may reserve nodes before older entities do.
     """
 
     counts: tuple[tuple[PodShape, int], ...]
@@ -32,27 +34,30 @@ class Demand(NamedTuple):
 
 
 class Refused:
-    """`lines` by demand. Under None are those that have changed since, or that wait for victims."""
+    """The refused entities, in one line for each demand.
+
+    The line under None has the entities that have changed since their refusal, or that wait for victims.
+    """
 
     def __init__(self) -> None:
         self.lines: dict[Demand | None, Line] = {}
-        self._places: dict[str, tuple[Demand | None, SortKey]] = {}
+        self._filed_under: dict[str, tuple[Demand | None, SortKey]] = {}
 
     def copy(self) -> "Refused":
         other = Refused()
         other.lines = {demand: line.copy() for demand, line in self.lines.items()}
-        other._places = self._places.copy()
+        other._filed_under = self._filed_under.copy()
         return other
 
     def demand_of(self, name: str) -> Demand | None:
-        return self._places[name][0] if name in self._places else None
+        return self._filed_under[name][0] if name in self._filed_under else None
 
     def add(self, name: str, order: SortKey, demand: Demand | None) -> None:
-        self._places[name] = demand, order
+        self._filed_under[name] = demand, order
         insort(self.lines.setdefault(demand, []), (order, name))
 
     def discard(self, name: str) -> None:
-        if (place := self._places.pop(name, None)) is not None:
+        if (place := self._filed_under.pop(name, None)) is not None:
             demand, order = place
             line = self.lines[demand]
             del line[bisect_left(line, (order, name))]

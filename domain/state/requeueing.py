@@ -1,4 +1,4 @@
-"""The part of the reducer that keeps the queue: which entities a change wakes, and where each is filed."""
+"""The part of the reducer that keeps the queue: it wakes entities and updates them after a change."""
 
 from collections.abc import Sequence
 
@@ -45,10 +45,11 @@ def ask_hints(
     *,
     bound: bool = False,
 ) -> None:
-    """Wake what it could help that `pod` uses node `new` now, and used `old` when its spec was `before`.
+    """Wake the entities that a change of `pod` could help.
 
-    If it was `bound` just now, it was nominated to `new` at most. Scores and rules about other Pods do not
-    count a nominated Pod, so for them it is new even where both nodes are the same.
+    The Pod used the node `old` with the spec `before`, and uses the node `new` now; None means no node.
+    `bound` says that it was bound just now, so that `old` was only a nomination. Scores and rules about other
+    Pods do not count a nominated Pod. To them it is a new Pod, even if `old` and `new` are the same node.
     """
     after = pod.spec
     if old is not None and old == new:
@@ -63,8 +64,10 @@ def ask_hints(
 
 
 def recheck_nominated(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
-    """Try the entities again that are nominated to `node`: another Pod, perhaps nominated itself (`by`), has
-    taken some of what is free there."""
+    """Retry the entities that are nominated to `node`, since a Pod has taken free capacity there.
+
+    `by` is that Pod, if it may be only nominated itself. Its own entity is not retried.
+    """
     if not state.nominated:
         return
     taker = None if by is None else state.entity_name(by)
@@ -97,17 +100,17 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.priority = pod.spec.priority
     entity.arrival = pod.arrival
     entity.changed = position
-    _set_turn(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
+    _set_gate_and_order(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
     date_back(state, entity, None, pod)
     state.queue.put(entity)
 
 
-def _set_turn(state: State, entity: Entity, hold: QueueGate | None, gpus: int, at: int) -> None:
-    """The order of the policy `gpu`: fewest GPUs first, then by how long it could have been tried."""
+def _set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpus: int, at: int) -> None:
+    """Set the gate of `entity`, and the fields by which the policy `gpu` orders it: its GPUs and its wait."""
     policy = state.policy
-    if policy is not None and entity.hold is not None and hold is None:
-        entity.timestamp = at
-    entity.hold = hold
+    if policy is not None and entity.hold is not None and gate is None:
+        entity.timestamp = at  # its wait counts from the removal of its last gate
+    entity.hold = gate
     entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
 
 
@@ -116,20 +119,23 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
     if not waiting.pending:
         state.queue.drop(name)
         return
+    # 1. Find the entity. It begins anew if its root is another object now.
     before = entity = state.queue.entities.get(name)
     oldest = state.pods[next(iter(waiting.pending))]
     root = state.group_of(name)
     uid = "" if root is None else root.uid
     if entity is None or entity.uid != uid:  # its root was created, deleted or recreated
         entity = Entity(name=name, uid=uid, priority=0, timestamp=at, arrival=0, is_pod=False)
+    # 2. Derive its gate and its place in the order from the root and the pending Pods.
     if root is not None:
         entity.priority = root.priority
     entity.arrival = oldest.arrival
     entity.changed = position
-    _set_turn(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
+    _set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
     date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
-    goes_first = bool(state.schedules) or state.policy is not None
-    entity.is_short = goes_first and root is not None and state.is_short(root)
+    favours_short_gangs = bool(state.schedules) or state.policy is not None
+    entity.is_short = favours_short_gangs and root is not None and state.is_short(root)
+    # 3. Track since when its tree has had no root.
     if root is not None and root.parent is None:
         entity.incomplete_us = None
     elif before is None or before.incomplete_us is None:
@@ -143,7 +149,7 @@ def member_left(state: State, pod: Pod, group: str, position: int, at: int) -> N
     """Bring the entity of `group` up to date after its `pod` was bound.
 
     A gang binds thousands of Pods in one batch. Unlike other changes of a Pod, a binding does not wake the
-    entity, so that there is mostly nothing to do.
+    entity. So most calls have nothing to do, and only the rarer cases update the whole entity.
     """
     name, waiting = state.queued_with(group)
     if not waiting.pending:
@@ -153,24 +159,25 @@ def member_left(state: State, pod: Pod, group: str, position: int, at: int) -> N
     oldest = state.pods[next(iter(waiting.pending))]
     if entity.incomplete_us is not None:
         update_group_entity(state, name, waiting, position, at)
-    elif oldest.arrival > entity.snapshot:  # what is pending was created during the attempt: a new entity
+    elif oldest.arrival > entity.snapshot:  # all pending Pods are newer than the last attempt: a new entity
         state.queue.drop(name)
         update_group_entity(state, name, waiting, position, oldest.queued_us)
     elif waiting.terminating or (entity.rejected and state.queue.by_demand):
         update_group_entity(state, name, waiting, position, at)
-    elif entity.arrival == pod.arrival:  # the oldest pending Pod is another one now
+    elif entity.arrival == pod.arrival:  # the oldest pending Pod is another Pod now
         entity.arrival = oldest.arrival
         state.queue.put(entity)
 
 
 def end_of_backoff(state: State, since: int, failures: int, pods: int) -> int:
-    """When the backoff of an entity, with so many `pods` in the queue, is over."""
+    """When a backoff from `since` ends, after `failures` in a row and with `pods` Pods in the queue."""
     config = state.config
     backoff = backoff_us(failures, pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
     return due_after(since, backoff)
 
 
 def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: int) -> None:
+    """Record `attempt` in its entity and its Pods, and put the entity back into the queue."""
     entity = state.queue.entities.get(attempt.entity)
     if entity is None:
         raise CorruptLog(f"{attempt.entity} was attempted, but is not in the queue")
@@ -178,6 +185,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
         raise CorruptLog(
             f"{attempt.entity} was attempted {entity.attempts} times before, not {attempt.number - 1}"
         )
+    # 1. Count the attempt, also for each Pod that took part in it, and record its outcome.
     entity.attempts += 1
     entity.snapshot, entity.last_attempt = attempt.snapshot, position
     pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
@@ -186,6 +194,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
         if pod.arrival <= attempt.snapshot and pod.deletion is None:
             pod.attempts += 1
     _record_outcome(state, entity, attempt.outcome, pending, asks)
+    # 2. Write the conditions, unless the attempt only repeats the findings of an earlier attempt.
     if attempt.same_as is None:
         entity.findings = b"" if attempt.outcome == "scheduled" else findings_digest(attempt)
         entity.findings_at = position
@@ -194,12 +203,13 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
         raise CorruptLog(
             f"same as the attempt at {attempt.same_as}, but the last findings are at {entity.findings_at}"
         )
+    # 3. Requeue. Under the policy `gpu` a refusal has no backoff: the cycle checks for free capacity.
     if state.queue.by_demand and entity.verdict is LastOutcome.REJECTED:
-        entity.due_us, entity.woken = attempt.at, 0  # it keeps its place, and the cycle looks for its room
+        entity.due_us, entity.woken = attempt.at, 0
         state.queue.put(entity, asks)
         return
-    # A cycle drops members that are being deleted, so that they do not come back to the queue. An error is
-    # found before it drops them.
+    # The backoff depends on the number of Pods that return to the queue. A cycle drops the members that are
+    # being deleted, but an error ends the cycle before that.
     queued = len(pending) if entity.verdict is LastOutcome.ERROR else asks.pods
     _requeue(state, entity, attempt.at, asks, queued)
 
@@ -218,12 +228,12 @@ def repeat_refusal(state: State, entity: Entity, pending: Sequence[Pod], asks: A
 
 
 def _requeue(state: State, entity: Entity, at: int, asks: Asks, queued: int) -> None:
-    """File `entity` after its attempt. If that has failed, it backs off with so many `queued` Pods."""
+    """Put `entity` back into the queue. After a failed attempt, it gets the backoff for `queued` Pods."""
     if entity.verdict is not LastOutcome.UNTRIED:
         entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else at
         entity.due_us = end_of_backoff(state, at, entity.errors or entity.unschedulable, queued)
         if entity.is_short and entity.rejected and not state.queue.by_clock:
-            entity.due_us = at  # it waits for a change alone, so that it gets the room that comes free
+            entity.due_us = at  # no backoff, so that a gang below its minimum gets freed capacity first
     # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
     entity.woken = state.queue.last_change_of(entity.wakes_on)
     state.queue.put(entity, asks)
@@ -243,7 +253,8 @@ def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequenc
         case "error":
             entity.errors += 1
             entity.verdict = LastOutcome.ERROR
-            # Running Pods can be in the wrong domain, by the labels of nodes; all other faults are its own.
+            # Its running Pods can be in the wrong topology domain, which new labels of nodes can mend. Most
+            # other errors end only with a change of its own Pods and groups.
             entity.wakes_on = ChangeKind.RULE if hints.is_constrained(state, entity) else ChangeKind.OWN
             if state.has_claims(pending):  # a filter may have failed
                 entity.wakes_on = ChangeKind.ANY

@@ -19,18 +19,21 @@ class Residents:
                 self.add(pod.node, pod.key)
 
     def on(self, node: str) -> Iterable[str]:
-        """In no certain order."""
+        """The keys of the Pods on `node`, in no fixed order."""
         return self._keys.get(node, ())
 
     def derived(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
-        """A cache, and a set that gets each node on which a Pod changes. A few are kept, the newest last."""
+        """The caller's cache under the key `about`, and a set that collects the nodes on which Pods change.
+
+        Only the most recently used caches are kept.
+        """
         self._derived[about] = found = self._derived.pop(about, ({}, set()))
         if len(self._derived) > _CACHES:
             del self._derived[next(iter(self._derived))]
         return found
 
     def add(self, node: str, key: str) -> None:
-        """Also to be called when a Pod that is there has started."""
+        """Add the Pod `key` to `node`. Call this also when a Pod on it has started, so that caches see it."""
         self._keys.setdefault(node, {})[key] = None
         self._note(node)
 

@@ -1,8 +1,9 @@
 """The Pods that a service (Deployment, StatefulSet or ReplicaSet) has lost, under the policy `gpu`.
 
-A service has no gang, so its vacancies stand apart, in `State.lost_replicas`. One is noted when a Pod leaves
-its node. It is dropped once the service has all the Pods that it wants, whether a Pod or the service has
-changed. So the order of the watches does not matter, and a service never has more vacancies than `replicas`.
+A service has no gang, so its vacancies are kept apart, in `State.lost_replicas`. A vacancy is recorded when a
+Pod leaves its node. It is dropped once the service has all the Pods that it wants, whether a Pod or the
+service has changed. So the order of the watches does not matter, and a service never has more vacancies than
+`replicas`.
 """
 
 from typing import Final
@@ -16,7 +17,7 @@ _KINDS: Final = frozenset({"Deployment.apps", "ReplicaSet.apps", "StatefulSet.ap
 
 
 def replicas_of(state: State, service: str) -> tuple[set[str], set[str]]:
-    """The keys of its Pods that are on nodes, and of those that wait for one. None is being deleted."""
+    """The keys of the bound Pods of `service`, and of its pending Pods. Terminating Pods are left out."""
     if state.replicas is None:
         state.replicas = {}
         for pod in state.pods.values():
@@ -58,7 +59,7 @@ def object_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at:
 
 
 def _store(state: State, service: str, lost: list[Vacancy], at: int) -> None:
-    """Keep those of `lost` that are recent and still wanted."""
+    """Keep the vacancies in `lost` that are recent and still wanted."""
     state.lost_replicas.pop(service, None)
     keep_us = state.policy and state.policy.hold_for_lost_member_us
     recent = [each for each in lost if keep_us and at < (each.since_us or 0) + keep_us]

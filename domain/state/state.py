@@ -72,8 +72,8 @@ _DEVICE_KINDS = frozenset(kind.name for kind in DEVICE_KINDS)
 class State:
     """One cluster. Pods and groups are under `namespace/name`, nodes under their name.
 
-    `position` and `at` are those of the last event. `other_objects` has those of the other kinds, by kind, of
-    which scheduling needs little.
+    `position` and `at` are the position and the time of the last event. `other_objects` has, by kind, the
+    objects that are no Pods, groups or nodes. Scheduling needs little of them.
     """
 
     def __init__(self) -> None:  # noqa: PLR0915 - each part is one statement, and its description another
@@ -81,9 +81,9 @@ class State:
         self.at = 0
         self.config = SchedulerConfigured()
         self.policy: GpuPolicy | None = None
-        """The settings of the policy `gpu`, if that decides here."""
+        """The settings of the policy `gpu`, or None if that policy does not decide here."""
         self.observed: ClusterObserved | None = None
-        """What the log follows if its objects come from a real cluster."""
+        """The real cluster that the log follows; None for a simulated cluster."""
         self.listed: set[tuple[str, str]] = set()
         """The kind and the namespace of each KindListed."""
         self.pods: dict[str, Pod] = {}
@@ -120,20 +120,20 @@ class State:
         self.assumed: dict[str, None] = {}
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
-        """The Pods whose records no fork shares; None if that is all of them."""
+        """The keys of the Pods whose records no fork shares; None if no record is shared."""
         self.vacancies: dict[str, Vacancies] = {}
         """What running gangs lack under the policy `gpu`, by the subject of their root."""
         self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
-        """The same for services, by their subject."""
+        """The vacancies of services, by the subject of the service."""
         self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
         """The index behind `services.replicas_of`, which makes it when it is first needed."""
         self.holds: Holds = {}
-        """What refused entities hold under the policy `gpu`."""
+        """The nodes that are reserved for refused entities under the policy `gpu`."""
         self._residents: Residents | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
     def remembered(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
-        """`make()`, which is called again only if `stamp` differs from the last one for `what`."""
+        """The result of `make()`, cached under the key `what` until a call comes with another `stamp`."""
         found = self._remembered.get(what)
         if found is None or found[0] != stamp:
             found = self._remembered[what] = stamp, make()
@@ -147,19 +147,19 @@ class State:
         return self._residents
 
     def note_start(self, pod: Pod, at: int) -> None:
-        """`pod`, which is on a node, has started at `at`."""
+        """Record that `pod`, which is on a node, has started at `at`."""
         pod.started_us = at
         if self._residents is not None:
             self._residents.add(str(pod.node), pod.key)
 
     def follow(self, observed: ClusterObserved) -> None:
-        """Be the State of an observed cluster, with the rules of its version."""
+        """Make this the State of an observed cluster, with the rules of its Kubernetes version."""
         self.observed = observed
         self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
         self.configure(self.config)
 
     def configure(self, config: SchedulerConfigured) -> None:
-        """If the policy changes, each entity must be put into the queue again afterwards."""
+        """Apply `config`. If the policy changes, the caller must put each entity into the queue again."""
         self.config, self.policy = config, None if self.others_decide else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
@@ -191,7 +191,7 @@ class State:
         return self.claims.cluster.devices
 
     def claim_objects(self, kind: str) -> VolumeObjects | DeviceObjects | None:
-        """What has the facts of the objects of `kind`; None if it is not about volumes or devices."""
+        """The collection that has the objects of `kind`; None if the kind is not about volumes or devices."""
         if kind in _VOLUME_KINDS:
             return self.volumes
         return self.devices if kind in _DEVICE_KINDS else None
@@ -240,9 +240,9 @@ class State:
         return pod.spec.shape if counted is None else counted.shape
 
     def recount_gpus(self, claim: str | None = None, nodes: Iterable[str | None] | None = None) -> list[Pod]:
-        """Follow a change of one `claim`, of the slices of `nodes`, or else of any object about devices.
+        """Count the claimed GPUs again, and return the Pods whose count has changed.
 
-        Returns the Pods that now count differently.
+        The cause is a change of one `claim`, of the ResourceSlices of `nodes`, or else of any device object.
         """
         index = self.gpu_claims
         if claim is not None:
@@ -257,7 +257,10 @@ class State:
         return changed
 
     def _count_gpu_devices(self, nodes: Iterable[str | None] | None = None) -> bool:
-        """Count the GPUs in the slices of `nodes`, or of all; whether that can change what a Pod counts."""
+        """Count the GPUs in the ResourceSlices of `nodes`, or of all nodes.
+
+        Returns whether the GPUs that Pods claim must be counted again too.
+        """
         index, devices = self.gpu_claims, self.devices
         had_classes, most = bool(index.classes), index.most_on_a_node
         index.find_classes(() if self.policy is None else devices.classes.values())
@@ -308,7 +311,7 @@ class State:
 
     @property
     def has_terms(self) -> bool:
-        """Whether some Pod on a node, or nominated to one, has affinity rules about other Pods."""
+        """Whether some Pod on a node, or nominated to a node, has affinity rules about other Pods."""
         return self.nodes.pods_on_nodes.has_terms or any(
             self.pods[key].spec.peer.terms is not None for key in self.nominated
         )
@@ -338,7 +341,7 @@ class State:
             self.gpu_claims.add(self.devices, pod)
         if stage is PodStage.BOUND:
             assert pod.node is not None
-            self._take(pod.node, pod, 1)
+            self._count_on_node(pod.node, pod, 1)
             if pod.exceptions.assumed is not None:
                 self.assumed[pod.key] = None
             if pod.disruption is not None:
@@ -361,7 +364,7 @@ class State:
     def bind(self, pod: Pod, node: str) -> None:
         """Put `pod`, which has no node yet, on `node`: the same as `remove_pod`, the change, and `add_pod`.
 
-        Bindings are frequent. A pending Pod counts toward minCount as a bound one does, so that the trees of
+        Bindings are frequent. A pending Pod counts toward minCount as a bound Pod does, so that the trees of
         groups need not be looked at.
         """
         if self.stage_of(pod) is not PodStage.PENDING or pod.spec.volumes is not None or pod.spec.entries:
@@ -371,7 +374,7 @@ class State:
             return
         self.nominated.pop(pod.key, None)
         pod.node, pod.nominated = node, None
-        self._take(node, pod, 1)
+        self._count_on_node(node, pod, 1)
         if pod.disruption is not None:
             self.evicted[pod.key] = None
         if pod.group is not None:
@@ -404,7 +407,7 @@ class State:
         for row, count in combinations(rows, table.nodes.which, table.specs.which, leaving):
             pod = pods[row]
             assert pod.node is not None
-            self._take(pod.node, pod, count)
+            self._count_on_node(pod.node, pod, count)
         evicted = rows[table.exceptions.those(_is_evicted)[rows]]
         self.evicted = {pods[row].key: None for row in evicted.tolist()}
         assumed = rows[table.exceptions.those(lambda exceptions: exceptions.assumed is not None)[rows]]
@@ -418,7 +421,7 @@ class State:
             assert group is not None
             self.members[group] = Members(bound=dict.fromkeys(keys))
 
-    def _take(self, node: str, pod: Pod, count: int) -> None:
+    def _count_on_node(self, node: str, pod: Pod, count: int) -> None:
         """Count `count` Pods like `pod` on `node`."""
         spec = pod.spec
         self.nodes.take(node, self.shape_of(pod), self.peer(pod), count)
@@ -428,7 +431,7 @@ class State:
             self._residents.add(node, pod.key)
 
     def recount_gpus_in_use(self) -> None:
-        """To be called if the policy has changed while Pods stayed counted on their nodes."""
+        """Rebuild `gpus_in_use`. Call this if the policy has changed while Pods stayed counted on nodes."""
         self.gpus_in_use = {}
         for pod in self.pods.values() if self.policy is not None else ():
             if pod.node is not None and not pod.terminal:
@@ -463,7 +466,7 @@ class State:
         return keys
 
     def remove_pod(self, pod: Pod) -> None:
-        """Undo `add_pod`: to be called before any field of `pod` changes that it looks at."""
+        """Undo `add_pod`. Call this before changing any field of `pod` that `add_pod` reads."""
         stage = self.stage_of(pod)
         if stage is PodStage.ENDED:
             return
@@ -522,11 +525,11 @@ class State:
         return self.groups_of(kind).get(key)
 
     def leaves_of(self, kind: str, key: str) -> list[str]:
-        """The keys of the PodGroups in a tree: itself, or those below a composite, which need not exist."""
+        """The key of a PodGroup, or the keys of the PodGroups below a composite. Neither need exist."""
         return [key] if kind == POD_GROUP else [leaf.key for leaf in self.forest.leaves(key)]
 
     def bound_below(self, kind: str, key: str) -> list[Pod]:
-        """The Pods of a PodGroup, or of all those below a composite, that are on nodes, oldest first."""
+        """The Pods of a PodGroup, or of all PodGroups below a composite, that are on nodes, oldest first."""
         leaves = self.leaves_of(kind, key)
         bound = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).bound]
         return sorted(bound, key=lambda pod: pod.arrival)
@@ -545,7 +548,10 @@ class State:
         return any(self.members_of(leaf).bound for leaf in self.leaves_of(root.kind, root.key))
 
     def has_minimum(self, root: Group, more: Mapping[str, int] = MappingProxyType({})) -> bool:
-        """Whether the members of `root` on nodes are enough, with `more` or fewer in each PodGroup."""
+        """Whether the members of `root` that are on nodes reach its minimum.
+
+        `more` has a number to add for some PodGroups, by their key. It can be negative.
+        """
         tree = self.forest.tree(root)
         return tree.has_minimum(lambda leaf: len(self.members_of(leaf).bound) + more.get(leaf, 0))
 
@@ -634,7 +640,7 @@ class State:
         return name, self.waiting_pods(name)
 
     def pending_of(self, entity: Entity) -> Iterator[Pod]:
-        """The pending Pods of `entity`, oldest first, also those that are being deleted."""
+        """The pending Pods of `entity`, oldest first, including Pods that are being deleted."""
         if entity.is_pod:
             yield self.pods[entity.key]
         else:
@@ -642,7 +648,7 @@ class State:
                 yield self.pods[key]
 
     def root_of(self, group: str) -> Chain:
-        """The way from the PodGroup `group`, which need not exist, up to the root of its tree."""
+        """The chain from the PodGroup `group`, which need not exist, up to the root of its tree."""
         return self.forest.chain(POD_GROUP, group)
 
     def tree_of(self, entity: Entity) -> Tree:
@@ -673,7 +679,7 @@ class State:
         return None if entity is None else self.queue.lane(entity, now)
 
     def pod_to_change(self, key: str) -> Pod:
-        """The record of a Pod, which no other State has. Only such a record may be written to."""
+        """The record of a Pod, copied first if a fork shares it. Only such a record may be written to."""
         if self.own_pods is not None and key not in self.own_pods:
             self.own_pods.add(key)
             self.pods[key] = copy(self.pods[key])
@@ -682,8 +688,8 @@ class State:
     def fork(self, *, share_pods: bool = True) -> "State":
         """An equal State with copies of the indexes. Neither sees what happens to the other afterwards.
 
-        With `share_pods`, the two have the same record of a Pod until one of them changes it. Without, this
-        State is only read, and its records stay the same objects.
+        With `share_pods`, both States share the record of a Pod until either changes it (`pod_to_change`).
+        Without it, the fork gets copies of all records, and this State is only read.
         """
         other = copy(self)
         if share_pods:

@@ -24,7 +24,7 @@ _Manifest: TypeAlias = dict[str, Any]
 
 
 def keep_choice(kind: str, kept: StoredObject, chosen: bytes) -> None:
-    """`kept.body` was just observed. Put back what only `chosen`, the body before it, has."""
+    """`kept.body` was just observed. Put ganger's choice back into it from `chosen`, the previous body."""
     before, seen = kept.observed, kept.body
     kept.observed = b""
     if seen != before:
@@ -64,5 +64,5 @@ _MERGES: Final[Mapping[str, Callable[[_Manifest, _Manifest, _Manifest], _Manifes
     PERSISTENT_VOLUME_CLAIM.name: _selected_node,
     RESOURCE_CLAIM.name: _devices,
 }
-"""Of the manifest observed before, the one with the choice and the one seen now: that with the choice.
-None if the server has the choice, or another one."""
+"""Each function takes three manifests: the one observed before, the one with ganger's choice, and the one
+seen now. It returns the last with the choice added, or None if the server shows this or another choice."""

@@ -1,7 +1,7 @@
-"""Which kinds must be read to judge the volumes and devices of a Pod in an observed cluster.
+"""Which kinds must be read to evaluate the volumes and devices of a Pod in an observed cluster.
 
 A dump does not say what it leaves out. So an object that the State lacks may well exist. Then the cycle
-leaves out the volumes or the devices of the Pod. A refusal is still true, but room for it proves nothing.
+leaves out the volumes or the devices of the Pod. A refusal is still true, but a fit proves nothing.
 Only the list of an API server is known to be complete.
 """
 
@@ -24,7 +24,7 @@ from ganger.domain.volumes.facts import VolumeClaimFacts
 
 
 def judged_claimant(state: State, pod: Pod) -> Claimant:
-    """What `pod` claims, without what cannot be judged. A Pod that is bound keeps all."""
+    """What `pod` claims, without the volumes or devices that cannot be evaluated. A bound Pod keeps all."""
     claimant = state.claimant(pod)
     if state.observed is None or (pod.node is not None and pod.assumed is None):
         return claimant
@@ -36,7 +36,7 @@ def judged_claimant(state: State, pod: Pod) -> Claimant:
 
 
 def unread_for_volumes(state: State, pod: Pod) -> Iterator[Kind]:
-    """The kinds that are missing to judge the volumes of `pod`. They can repeat."""
+    """The kinds that are missing to evaluate the volumes of `pod`. They can repeat."""
     for key in () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key):
         if (claim := state.volumes.claims.get(key)) is not None:
             yield from _unread_for_claim(state, pod, claim)
@@ -58,7 +58,7 @@ def _unread_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> Iterat
 
 
 def unread_for_devices(state: State, pod: Pod) -> Iterator[Kind]:
-    """The kinds that are missing to judge the devices of `pod`. They can repeat."""
+    """The kinds that are missing to evaluate the devices of `pod`. They can repeat."""
     claimant = state.claimant(pod)
     made = claimant.claim_names()
     for entry in claimant.entries:

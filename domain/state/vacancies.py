@@ -1,7 +1,11 @@
 """What running gangs lack under the policy `gpu`: the members that they expect, and since when.
 
-A Pod that is gone leaves no trace in a State. So the reducer notes here what the rules for kept room and for
-the release of short gangs need to know of it. A gang that lacks nothing, or is on no node, has no entry.
+A vacancy is a member that a gang expects: the successor of a lost Pod, or a follower of a bound leader.
+
+A Pod that is gone leaves no trace in a State. But two rules need to know of it: one keeps capacity for its
+successor, and the other releases a gang that stays below its minimum. So the reducer compares each member
+before and after an event, and records the difference here. A gang that lacks nothing, or has no Pod on a
+node, has no entry.
 """
 
 from collections import Counter
@@ -19,8 +23,8 @@ from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import final_controller_of
 
 
-class _Was(NamedTuple):
-    """A member on a node, before an event."""
+class _BoundMember(NamedTuple):
+    """A Pod on a node, as it was just before or just after an event. The record `pod` itself may change."""
 
     pod: Pod
     node: str
@@ -31,7 +35,7 @@ class _Was(NamedTuple):
 def reduce_noting_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
-    """`reduce` for `payload`, and what that means for the gang or the service that it is about."""
+    """Call `reduce` for `payload`, and update the vacancies of the gang or the service that it is about."""
     key = getattr(payload, _KEY_OF_POD[type(payload)]) if type(payload) in _KEY_OF_POD else ""
     before = state.pods.get(key)
     service, was = (before.service, _on_node(state, before)) if before and before.service else (None, None)
@@ -40,6 +44,8 @@ def reduce_noting_vacancies(
     if service is not None or (pod is not None and pod.service is not None):
         services.index_replica(state, key, service)
         now = _on_node(state, pod)
+        # A replica has left its node. That makes a vacancy, unless another scheduler places the replica,
+        # it was preempted, or its binding has failed.
         if service and was and not now:
             is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
             if is_ours and not _is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
@@ -53,6 +59,7 @@ def reduce_noting_vacancies(
 def _reduce_for_gangs(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
+    # 1. Find the member that the event is about, and its group. An event about a group can change a minimum.
     match payload:
         case ev.PodAdded(group=str(group), key=key) | ev.PodUpdated(group=str(group), key=key):
             pass
@@ -62,39 +69,43 @@ def _reduce_for_gangs(
             pass
         case ev.PodPlaced(group=str(group), pod=key) | ev.BindingFailed(group=str(group), pod=key):
             pass
-        case ev.PodUpdated(key=key) | ev.PodDeleted(key=key) if group := _expecting_end_of(state, key):
+        case ev.PodUpdated(key=key) | ev.PodDeleted(key=key) if group := _group_awaiting_end_of(state, key):
             pass
         case _:
             reduce(state, payload, position, at)
-            if isinstance(payload, _OF_GROUPS):
+            if isinstance(payload, _GROUP_EVENTS):
                 for name in (*state.vacancies, state.forest.entity_name(payload.key, ev.kind_of(payload))):
-                    _note(state, name, at)
+                    _store_vacancies(state, name, at)
             return
+    # 2. Apply the event, and look at the member before and after it.
     was = _on_node(state, state.pods.get(key))
     reduce(state, payload, position, at)
     pod = state.pods.get(key)
     now = _on_node(state, pod)
     if was is None and now is None:
         return
+    # 3. The member has left its node, has got a node, or is being deleted. Or its binding is confirmed.
     name = state.forest.entity_name(group)
-    found = state.vacancies.get(name, _NONE)
+    found = state.vacancies.get(name, _NO_VACANCIES)
     if now is None:
         assert was is not None
         found = (
-            found if isinstance(payload, ev.BindingFailed) else _left(found, group, pod or was.pod, was, at)
+            found
+            if isinstance(payload, ev.BindingFailed)
+            else _after_leaving(found, group, pod or was.pod, was, at)
         )
     elif was is None:
-        found = _joined(state, found, group, now, at)
+        found = _after_joining(state, found, group, now, at)
     elif now.is_leaving and not was.is_leaving and not _is_victim(now.pod):
         # Its successor can be bound before it has ended.
         found = replace(found, expected=(*found.expected, vacancy_of(now.pod, now.shape, now.node, None)))
     elif not isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
         return
-    _note(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
+    _store_vacancies(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
 
 
 def note_all_vacancies(state: State, at: int) -> None:
-    """After a change of the policy."""
+    """Bring the vacancies of all gangs up to date, after the policy or the scheduler names have changed."""
     state.replicas = None
     if state.policy is None:
         state.vacancies.clear()
@@ -103,17 +114,17 @@ def note_all_vacancies(state: State, at: int) -> None:
     succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
     for name in sorted({state.forest.entity_name(group) for group in state.members} - state.vacancies.keys()):
         leaves = state.leaves_of(*name.split("/", 1))
-        _note(
+        _store_vacancies(
             state, name, at, Vacancies(succeeded=_sorted(Counter({leaf: succeeded[leaf] for leaf in leaves})))
         )
 
 
-_NONE = Vacancies()
+_NO_VACANCIES = Vacancies()
 _KEY_OF_POD: dict[type, str] = {
     **dict.fromkeys((ev.PodAdded, ev.PodUpdated, ev.PodDeleted), "key"),
     **dict.fromkeys((ev.PodBound, ev.PodAssumed, ev.PodPlaced, ev.PodEvicted, ev.BindingFailed), "pod"),
 }
-_OF_GROUPS = (
+_GROUP_EVENTS = (
     ev.PodGroupAdded,
     ev.PodGroupUpdated,
     ev.PodGroupDeleted,
@@ -123,8 +134,11 @@ _OF_GROUPS = (
 )
 
 
-def _expecting_end_of(state: State, key: str) -> str:
-    """The former group of a terminating Pod, which it leaves when its successor is pending; else empty."""
+def _group_awaiting_end_of(state: State, key: str) -> str:
+    """The group whose vacancy waits for the terminating Pod `key` to end; empty if there is no such group.
+
+    The event may not name that group, since the Pod leaves it when its successor is pending.
+    """
     pod = state.pods.get(key)
     if pod is None or pod.deletion is None:
         return ""
@@ -132,29 +146,30 @@ def _expecting_end_of(state: State, key: str) -> str:
     return next((each.group for each in expected if each.pod == key and each.since_us is None), "")
 
 
-def _on_node(state: State, pod: Pod | None) -> _Was | None:
+def _on_node(state: State, pod: Pod | None) -> _BoundMember | None:
     if pod is None or pod.node is None or pod.terminal:
         return None
-    return _Was(pod, pod.node, pod.deletion is not None, state.shape_of(pod))
+    return _BoundMember(pod, pod.node, pod.deletion is not None, state.shape_of(pod))
 
 
 def _is_victim(pod: Pod) -> bool:
-    """Whether the scheduler has evicted it: then its room is for another."""
+    """Whether the scheduler has evicted `pod`. Then its capacity is meant for the preemptor."""
     return pod.disruption is not None and pod.disruption.reason == PREEMPTED
 
 
 def vacancy_of(member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
-    shape, controller = _plain(shape), final_controller_of(member)
+    shape, controller = _without_pod_rules(shape), final_controller_of(member)
     group, priority = member.group or "", member.spec.priority
     return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member))
 
 
-def _plain(shape: PodShape) -> PodShape:
+def _without_pod_rules(shape: PodShape) -> PodShape:
     return replace(shape, peer=None, spread=())
 
 
-def _left(found: Vacancies, group: str, pod: Pod, was: _Was, at: int) -> Vacancies:
-    if was.is_leaving:
+def _after_leaving(found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int) -> Vacancies:
+    """`found` after `pod` has ended or is gone."""
+    if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
         expected = (
             replace(each, since_us=at, is_preempted=_is_victim(pod))
             if each.pod == pod.key and each.since_us is None
@@ -167,41 +182,44 @@ def _left(found: Vacancies, group: str, pod: Pod, was: _Was, at: int) -> Vacanci
     return replace(found, expected=(*found.expected, vacancy_of(pod, was.shape, was.node, at)))
 
 
-def _joined(state: State, found: Vacancies, group: str, member: _Was, at: int) -> Vacancies:
-    """A new member fills the vacancy that is most like it, or else follows one that has succeeded."""
+def _after_joining(state: State, found: Vacancies, group: str, member: _BoundMember, at: int) -> Vacancies:
+    """`found` after `member` has got its node."""
     pod, expected = member.pod, list(found.expected)
+    # 1. A leader and its followers replace lost members, first those in the leader's topology domain.
     if followers := followers_beside(state, pod, member.node, at):
         lost = [each for each in expected if each.group == group and each.node is not None]
-        lost.sort(key=lambda each: not _selects(state, followers[0], each.node))
+        lost.sort(key=lambda each: not _is_in_domain_of(state, followers[0], each.node))
         for each in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
             expected.remove(each)
         return replace(found, expected=(*expected, *followers))
+    # 2. Any other member fills a vacancy of its group. It prefers equal requests, and then its own node.
     own = [each for each in reversed(expected) if each.group == group]
-    own = [each for each in own if each.node is not None or _selects(state, each, member.node)]
+    own = [each for each in own if each.node is not None or _is_in_domain_of(state, each, member.node)]
     if own:
         requests = member.shape.requests
         expected.remove(
             min(own, key=lambda each: (each.shape.requests != requests, each.node != member.node))
         )
         return replace(found, expected=tuple(expected))
+    # 3. Without a vacancy, it takes the place of a member that has succeeded.
     if found.succeeded:
         return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) - Counter([group])))
     return found
 
 
-def _selects(state: State, follower: Vacancy, node: str | None) -> bool:
-    """Whether `node` is in the domain of this follower, and not in that of another leader."""
+def _is_in_domain_of(state: State, follower: Vacancy, node: str | None) -> bool:
+    """Whether `node` matches the node selector of `follower`, which names the domain of its leader."""
     labels = state.nodes.facts(node).labels if node is not None and node in state.nodes else {}
     return all(labels.get(key) == value for key, value in follower.shape.node_selector)
 
 
 def followers_beside(state: State, pod: Pod, node: str, at: int) -> list[Vacancy]:
-    """The Pods that are made once `pod` has `node`. Their operator selects its domain for them."""
+    """The followers that an operator creates once `pod` has `node`, for the topology domain of that node."""
     own = state.groups.get(group := pod.group or "")
     found = None if own is None else own.followers_of(pod)
     if found is None or node not in state.nodes:
         return []
-    shape = _plain((found.spec or pod.spec).shape)
+    shape = _without_pod_rules((found.spec or pod.spec).shape)
     if (domain := state.nodes.facts(node).labels.get(found.topology_key or "")) is not None:
         selector = {**dict(shape.node_selector), str(found.topology_key): domain}
         shape = replace(shape, node_selector=tuple(sorted(selector.items())))
@@ -212,11 +230,14 @@ def _sorted(counts: Counter[str]) -> tuple[tuple[str, int], ...]:
     return tuple(sorted((+counts).items()))
 
 
-def _note(
+def _store_vacancies(
     state: State, name: str, at: int, found: Vacancies | None = None, *, is_certain: bool = True
 ) -> None:
-    """Store what the gang `name` lacks. Unless it `is_certain`, a gang that is short stays so."""
-    before, root = state.vacancies.pop(name, _NONE), state.group_of(name)
+    """Store `found`, or else its present vacancies, for the gang `name`, and since when it lacks its minimum.
+
+    A Pod that is only assumed may still lose its node. Then `is_certain` is false, and `short_us` stays.
+    """
+    before, root = state.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
     if root is None or root.parent is not None or root.policy != "gang" or not state.has_bound(root):
         return
     found = before if found is None else found
@@ -224,5 +245,5 @@ def _note(
         is_short = not state.has_minimum(root, dict(found.succeeded))
         since = at if found.short_us is None else found.short_us
         found = replace(found, short_us=since if is_short else None)
-    if found != _NONE:
+    if found != _NO_VACANCIES:
         state.vacancies[name] = found

@@ -2,8 +2,8 @@
 
 The queue begins a wait when the log first shows that an entity can be tried. The cluster may know an earlier
 beginning: the log may be new, or Kueue may have evicted the job and made its Pods again. So each pending Pod
-has a `Wait` from the observer, and these move the beginning back, never forward. Pods without one, as in
-simulated clusters and older logs, move nothing.
+has a `Wait` from the observer, which can move the beginning back, never forward. Pods without a `Wait`, as
+in simulated clusters and older logs, move nothing.
 
 The rules of the policy read the results alone: `Entity.timestamp` and `Entity.admitted_us`.
 """
@@ -25,30 +25,32 @@ def date_back(state: State, entity: Entity, root: Group | None, newest: Pod) -> 
     # Only a Pod that is older than the wait can move it. So a gang is not searched for each of its Pods.
     if wait.since < entity.timestamp:
         # All Pods that Kueue has admitted have the time of their Workload.
-        since = wait.since if root is None or wait.admitted else _could_be_tried(state, entity, root)
+        since = wait.since if root is None or wait.admitted else _ready_since(state, entity, root)
         entity.timestamp = min(entity.timestamp, since)
 
 
-def _could_be_tried(state: State, entity: Entity, root: Group) -> int:
-    """When the gang had its object and its minimum, a pending Pod, and no gates."""
+def _ready_since(state: State, entity: Entity, root: Group) -> int:
+    """Since when the gang could be tried: it had its object, its minimum, a pending Pod, and no gates."""
     pods = list(state.pending_of(entity))
-    moments = [min(map(_since, pods)), *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated)]
-    if (complete := _complete(state, state.tree_of(entity))) != LATEST:  # else only its leaders are there
-        moments.append(complete)
+    times = [min(map(_since, pods)), *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated)]
+    if (
+        complete := _complete_since(state, state.tree_of(entity))
+    ) != LATEST:  # else only its leaders are there
+        times.append(complete)
     if all(pod.kept_uid != root.kept_uid for pod in pods):  # a gang without an object is named for a Pod
-        moments.append(root.created_us)
-    return max(moments)
+        times.append(root.created_us)
+    return max(times)
 
 
-def _complete(state: State, tree: Tree) -> int:
-    """When the last of the members came that `tree` needs; LATEST if it lacks some."""
+def _complete_since(state: State, tree: Tree) -> int:
+    """Since when `tree` has had enough members for its minimum; LATEST if it still lacks members."""
     if tree.group.kind == POD_GROUP:
         members = state.members_of(tree.group.key)
-        moments = [EARLIEST] * len(members.bound) + [_since(state.pods[key]) for key in members.pending]
+        times = [EARLIEST] * len(members.bound) + [_since(state.pods[key]) for key in members.pending]
     else:
-        moments = [_complete(state, child) for child in tree.children]
+        times = [_complete_since(state, child) for child in tree.children]
     needed = tree.group.min_count
-    return LATEST if len(moments) < needed else max(sorted(moments)[:needed], default=EARLIEST)
+    return LATEST if len(times) < needed else max(sorted(times)[:needed], default=EARLIEST)
 
 
 def _since(pod: Pod) -> int:

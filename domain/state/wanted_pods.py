@@ -40,7 +40,7 @@ def controller_of(pod: Pod) -> str | None:
 
 
 def final_controller_of(pod: Pod) -> str | None:
-    """The same, but None for a Job of a JobSet, which the JobSet makes again if it is deleted."""
+    """`controller_of`, but None for a Job of a JobSet, since the JobSet makes a deleted Job again."""
     return None if _JOB_SET_NAME in dict(pod.labels) else controller_of(pod)
 
 
@@ -69,7 +69,10 @@ def pods_wanted(objects: ReadObjects, controller: str | None) -> int | None:
 def still_wanted(
     objects: ReadObjects, vacancies: Sequence[Vacancy], bound: Mapping[str | None, int], *, if_unknown: bool
 ) -> list[Vacancy]:
-    """The last `vacancies` of each controller, as many as it wants beside the Pods that it has `bound`."""
+    """The last `vacancies` of each controller, as many as it wants beside the Pods that it has `bound`.
+
+    If it is unknown how many Pods a controller wants, `if_unknown` says whether its vacancies are kept.
+    """
     lacking: dict[str | None, int] = {}
     for name in {each.controller for each in vacancies}:
         wanted = pods_wanted(objects, name)

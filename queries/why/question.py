@@ -59,7 +59,7 @@ def why(
         waits = isinstance(record, Pod | Group) and entity_of(state, record) is not None
         return level > 1 or (waits and budget is not None)
 
-    with _moment(cluster, position, now, takes_long) as (state, at):
+    with _state_and_time(cluster, position, now, takes_long) as (state, at):
         concluded = _about_object(PastCluster(cluster, state, at), kind, key, level, budget)
         return _shown(cluster, state, at, concluded, sees)
 
@@ -78,7 +78,7 @@ def why_job(
 
     The other arguments are those of `why`.
     """
-    with _moment(cluster, position, now, lambda state: True) as (state, at):
+    with _state_and_time(cluster, position, now, lambda state: True) as (state, at):
         return _shown(cluster, state, at, _about_job(Case(cluster, state, at, ref, level), budget), sees)
 
 
@@ -96,10 +96,14 @@ def until(deadline: float | None, unwanted: Callable[[], bool] = lambda: False) 
 
 
 @contextmanager
-def _moment(
+def _state_and_time(
     cluster: Cluster, position: int | None, now: int | None, takes_long: Callable[[State], bool]
 ) -> Iterator[tuple[State, int]]:
-    """A State and the time. A quick answer is made under the lock, and any other on a copy."""
+    """The State to answer from, and the time of the question.
+
+    A quick question about the newest State of a simulated cluster is answered under the cluster's lock. Any
+    other question about the newest State gets a fork, so that the lock is free meanwhile.
+    """
     cluster.read_beginning()
     if position is not None:
         state = cluster.state_at(position)
@@ -136,7 +140,7 @@ def _checked(case: Case, budget: _Budget = None) -> Conclusions:
 
 
 def _about_job(case: Case, budget: _Budget) -> Conclusions:
-    """Of a deleted job, the findings begin with those of its last wait."""
+    """The conclusions about a job. If it is deleted, they begin with the findings of its last wait."""
     cluster, now = case.cluster, _checked(case, budget)
     deleted = first_of(now.findings, "controller.deleted")
     began = None if deleted is None else deletion_of_job(cluster.log, case.ref, case.state.position)

@@ -56,9 +56,10 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 @dataclass(slots=True)
 class _Active:
-    """A job that has come and not ended. It has the names of its `groups`, and the keys of its `pods` so far.
+    """A job that was submitted and has not ended.
 
-    It `lacks` nodes for so many Pods; None once it has them. So many Pods are `left` to end.
+    `groups` are the names of its groups, and `pods` the keys of its Pods so far. `lacks` is how many more of
+    its Pods need a node before it starts; None once it has started. `left` is how many Pods have yet to end.
     Its wait counts from `since_us`, which is None once that wait has ended.
     """
 
@@ -158,7 +159,7 @@ class _Running:
                 self._append_next()
             due = earliest(worker.next_due(), self._admissions.next_due())
             if self._later and self._later[0][0] <= clock.now():
-                self._gain()
+                self._add_later_pods()
                 continue
             if self._later and (due is None or self._later[0][0] < due):
                 due = self._later[0][0]
@@ -243,14 +244,14 @@ class _Running:
         self.cluster.append(payloads)
 
     def gpu_use(self) -> float | None:
-        """From the first submission until now."""
+        """The share of all GPU time that Pods used, from the first submission until now."""
         totals = self.cluster.state.nodes.totals()
         offered = gpus_in((name, has) for name, (has, _) in totals.items())
         self._count_use()
         all_us = offered * (self._clock.now() - (self._first_us or 0))
         return round(self._gpu_us / all_us, 3) if all_us else None
 
-    def _gain(self) -> None:
+    def _add_later_pods(self) -> None:
         _, _, index, active = heappop(self._later)
         pods = active.job.later[index]
         active.left -= pods.count  # they were counted from the beginning, so that their job stays
@@ -267,7 +268,11 @@ class _Running:
         return added
 
     def _pod(self, name: str, pods: Pods, group: str | None) -> ev.PodAdded:
-        """A Pod in place that cannot keep its node is pending, with the time that it has left."""
+        """The event that adds one of `pods` under `name`.
+
+        A Pod that was running already keeps its recorded node if it can. Otherwise it is added as pending,
+        with the run time that it has left.
+        """
         template, run_us = self._templates[pods.template], pods.run_us
         node = pods.node if pods.node is not None and self._can_keep(pods.node, template) else None
         if node is None and pods.started_us is not None and run_us is not None:
@@ -283,7 +288,7 @@ class _Running:
         )
 
     def _can_keep(self, node: str, template: Template) -> bool:
-        """Whether the run has this node, and has not given the room of such a Pod to others."""
+        """Whether the run has `node`, and has not given away the capacity for a Pod of `template`."""
         nodes = self.cluster.state.nodes
         if node not in self._chosen:
             return node in nodes
@@ -376,7 +381,7 @@ class _Running:
             self._delete(state, active)
 
     def _delete(self, state: State, active: _Active) -> None:
-        """Its Pods and groups, if it has any."""
+        """Delete the Pods of the job `active`, and its groups unless another job has them too."""
         for pod in filter(None, map(state.pods.get, active.pods)):
             self._next.append(ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node))
         while active.groups:

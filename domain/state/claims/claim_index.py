@@ -19,7 +19,7 @@ class ClaimIndex:
         self._users: dict[str, dict[str, None]] = {}
         self.cluster = ClaimCluster(volumes, devices, self._pods_on, self._users)
         self.held: dict[str, QueueGate] = {}
-        """The pending Pods that PreEnqueue holds back."""
+        """The gates of the pending Pods that wait for a claim (PreEnqueue), by the key of the Pod."""
         self._named_by: dict[str, tuple[str, ...]] = {}
         self._pending: dict[str, dict[str, None]] = {}
 
