@@ -41,10 +41,10 @@ class RequestOutcome(msgspec.Struct, frozen=True):
 
 
 class Request(msgspec.Struct, Generic[Result], frozen=True):
-    """A request that can be made on a batch; with `dry_run` it changes nothing.
+    """A request: `admit` makes its changes in a batch. With `dry_run`, the changes are discarded.
 
-    With an idempotency key it is carried out once, however often it is made. `user` is the name of the
-    user who has signed in to make it.
+    With an idempotency key it is carried out once, however often it is made. `user` is the name of the user
+    who has signed in to make it.
     """
 
     admit: Callable[["Batch"], Result]
@@ -87,24 +87,25 @@ class Batch:
         self._manifest_at = manifest_at
         self.now = now
         self._new_uid = new_uid
-        self._done: dict[tuple[str, str], dict[str, Any] | None] = {}
-        self._classes: dict[str, None] = {}  # the PriorityClasses that were changed, in order
+        self._changed: dict[tuple[str, str], dict[str, Any] | None] = {}
+        """The manifests that this batch has changed, by kind and key; None for a deleted object."""
+        self._changed_classes: dict[str, None] = {}  # the PriorityClasses that were changed, in order
 
     def mark(self) -> Mark:
         """The current point, for `back_to`."""
-        return Mark(len(self.payloads), dict(self._done))
+        return Mark(len(self.payloads), dict(self._changed))
 
     def back_to(self, mark: Mark) -> None:
         """Undo all changes after `mark`."""
         del self.payloads[mark.count :]
-        self._done = mark.done
+        self._changed = mark.done
 
-    # What admission asks
+    # Reads, for admission
 
     def get(self, kind: str, key: str) -> Mapping[str, Any] | None:
         """The object with the changes of this batch; None if it does not exist."""
-        if (kind, key) in self._done:
-            return self._done[kind, key]
+        if (kind, key) in self._changed:
+            return self._changed[kind, key]
         record = visible_of(self._state, kind, key)
         if record is None:
             return None
@@ -113,18 +114,20 @@ class Batch:
     def keys_of(self, kind: str) -> list[str]:
         """The keys of all objects of a kind, with the changes of this batch."""
         exists = dict.fromkeys(records_of(self._state, kind), True)
-        exists |= {key: made is not None for (each, key), made in self._done.items() if each == kind}
+        exists |= {
+            key: manifest is not None for (each, key), manifest in self._changed.items() if each == kind
+        }
         return [key for key in exists if exists[key]]
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """The position of the object's last change; None if this batch changed it."""
         record = visible_of(self._state, kind, key)
-        return None if record is None or (kind, key) in self._done else str(record.revision)
+        return None if record is None or (kind, key) in self._changed else str(record.revision)
 
     def read(self, kind: str, key: str) -> ObjectRead | None:
         """The object with the changes of this batch, as read and as stored; None if it does not exist."""
         record = visible_of(self._state, kind, key)
-        if record is None or (kind, key) in self._done:
+        if record is None or (kind, key) in self._changed:
             stored = self.get(kind, key)
             return None if stored is None else ObjectRead(stored, stored)
         manifest = body_of(record, self._manifest_at)
@@ -135,10 +138,10 @@ class Batch:
     def priority_classes(self) -> Mapping[str, PriorityClassFacts]:
         """All PriorityClasses by name."""
         classes = dict(self._state.priority_classes)
-        for name in self._classes:
-            if ("PriorityClass", name) in self._done:
+        for name in self._changed_classes:
+            if ("PriorityClass", name) in self._changed:
                 classes.pop(name, None)
-                manifest = self._done["PriorityClass", name]
+                manifest = self._changed["PriorityClass", name]
                 if manifest is not None:
                     classes[name] = read_priority_class(msgspec.Raw(canonical(manifest)))
         return classes
@@ -146,7 +149,7 @@ class Batch:
     def active_pods_of(self, group_key: str) -> bool:
         """Whether the group has a Pod that has not ended."""
         members = self._state.members_of(group_key)
-        touched = {key: manifest for (kind, key), manifest in self._done.items() if kind == "Pod"}
+        touched = {key: manifest for (kind, key), manifest in self._changed.items() if kind == "Pod"}
         for keys in (members.pending, members.bound, members.foreign):
             if any(key not in touched for key in keys):
                 return True
@@ -155,27 +158,29 @@ class Batch:
         )
 
     def children_of(self, composite_key: str) -> bool:
-        """Whether a group has the composite as its parent. Groups above the composite do not count: in a ring
-        of parents, none would ever be deleted."""
+        """Whether any group has the CompositePodGroup `composite_key` as its parent.
+
+        Its own ancestors do not count. Otherwise no group in a cycle of parents could ever be deleted.
+        """
         namespace, _, name = composite_key.partition("/")
         children = [
             (child.kind, child.key)
             for child in self._state.forest.children(composite_key)
-            if (child.kind, child.key) not in self._done
+            if (child.kind, child.key) not in self._changed
         ]
         children += [
             (kind, key)
-            for (kind, key), manifest in self._done.items()
+            for (kind, key), manifest in self._changed.items()
             if kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name)
             and key.startswith(f"{namespace}/")
             and manifest is not None
             and manifest["spec"].get("parentCompositePodGroupName") == name
         ]
-        above = self._above(composite_key) if children else ()
-        return any(kind == POD_GROUP.name or key not in above for kind, key in children)
+        ancestors = self._ancestors(composite_key) if children else ()
+        return any(kind == POD_GROUP.name or key not in ancestors for kind, key in children)
 
-    def _above(self, composite_key: str) -> dict[str, None]:
-        """The keys of the composites above one, including itself if they form a ring."""
+    def _ancestors(self, composite_key: str) -> dict[str, None]:
+        """The keys of the ancestors of a CompositePodGroup. They include its own key if it is in a cycle."""
         namespace, _, name = composite_key.partition("/")
         found: dict[str, None] = {}
         while (composite := self.get(COMPOSITE_POD_GROUP.name, f"{namespace}/{name}")) is not None:
@@ -185,25 +190,27 @@ class Batch:
             found[f"{namespace}/{name}"] = None
         return found
 
-    # What a request does
+    # Changes, for requests
 
     def create(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Admit a new object. Raises a Refused if it is not admitted."""
-        return self._take(
+        return self._add_admitted(
             admit.create(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
         )
 
     def replace(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Replace an existing object. Raises a Refused if the change is not admitted."""
-        return self._take(admit.update(self, manifest, namespace=namespace))
+        return self._add_admitted(admit.update(self, manifest, namespace=namespace))
 
     def replace_status(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Replace an object's status. Raises a Refused if the change is not admitted."""
-        return self._take(admit.update_status(self, manifest, namespace=namespace))
+        return self._add_admitted(admit.update_status(self, manifest, namespace=namespace))
 
     def apply(self, manifest: dict[str, Any], *, namespace: str | None) -> RequestOutcome:
         """Create an object or update it by its whole manifest."""
-        return self._take(admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid()))
+        return self._add_admitted(
+            admit.apply(self, manifest, namespace=namespace, now=self.now, uid=self._new_uid())
+        )
 
     def configure(self, document: Mapping[str, Any]) -> RequestOutcome:
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
@@ -241,13 +248,13 @@ class Batch:
         )
         if status["phase"] in TERMINAL_PHASES and pod.group in self._state.deleting_groups:
             stored = as_stored(pod, self._manifest_at(pod.manifest))
-            self._done["Pod", key] = {**stored, "status": status}
+            self._changed["Pod", key] = {**stored, "status": status}
             self._release(POD_GROUP, pod.group)
 
     def overwrite(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
         """Replace an existing object with its status, as a simulated controller does: without admission.
 
-        An object that is being deleted goes with its last finalizer. A Pod is left to the kubelet.
+        A terminating object is removed once it has no finalizers, except a Pod, which the kubelet removes.
         """
         metadata = manifest["metadata"]
         if kind is not POD and metadata.get("deletionTimestamp") and not metadata.get("finalizers"):
@@ -256,14 +263,16 @@ class Batch:
             self._record(kind, key, manifest)
             self.payloads.append(_object_payload(kind, "Updated", key, manifest))
 
-    def _take(self, admitted: admit.Admitted) -> RequestOutcome:
+    def _add_admitted(self, admitted: admit.Admitted) -> RequestOutcome:
+        """Add the payloads for an object that has passed admission."""
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
             return self._remove(Removal(kind=kind, key=key, object=None))
         if admitted.change != "unchanged":
-            for group in list(groups_needed(self, kind, admitted.object)):  # first: a replay finds them there
+            # The PodGroups that the object needs come first in the log, so that a replay finds them.
+            for group in list(groups_needed(self, kind, admitted.object)):
                 self.apply(group, namespace=None)
-            known = (kind.name, key) in self._done or record_of(self._state, kind.name, key) is not None
+            known = (kind.name, key) in self._changed or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
             self._record(kind, key, admitted.object)
             self.payloads.append(_object_payload(kind, suffix, key, admitted.object))
@@ -272,6 +281,7 @@ class Batch:
         return RequestOutcome(kind, key, admitted.change, admitted.object, admitted.warnings)
 
     def _remove(self, removal: Removal) -> RequestOutcome:
+        """Add the payloads for a deletion. The object is terminating if `removal` has a manifest, or gone."""
         kind, key = removal.kind, removal.key
         before = self.get(kind.name, key)
         assert before is not None
@@ -279,13 +289,15 @@ class Batch:
             before = self.with_group(key, before)
         if removal.object is not None:
             if removal.changed:
-                self.payloads.append(self._marking(removal, before))
+                self.payloads.append(self._terminating_payload(removal, before))
             self._record(kind, key, removal.object)
             return RequestOutcome(kind, key, "terminating", removal.object)
+        # A Workload's generated PodGroups are removed with it. The removal of a Pod or a group may let its
+        # terminating parent go too.
         for name in groups_made_of(self, before) if kind is WORKLOAD else ():
             self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
         self._record(kind, key, None)
-        self.payloads.append(_gone(kind, key, before))
+        self.payloads.append(_deleted_payload(kind, key, before))
         if kind is POD:
             self._release_group_of(before)
         elif kind in (POD_GROUP, COMPOSITE_POD_GROUP):
@@ -293,15 +305,15 @@ class Batch:
         return RequestOutcome(kind, key, "deleted", None)
 
     def with_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
-        """A Pod's manifest with its group. Members of the gangs of other systems do not name it there."""
+        """A Pod's manifest with `schedulingGroup` filled in, which Pods of other systems' gangs lack."""
         pod = self._state.pods.get(key)
         if pod is None or pod.group is None or pod.uid != manifest["metadata"].get("uid"):
             return manifest
         group = {"podGroupName": pod.group.partition("/")[2]}
         return {**manifest, "spec": {**manifest["spec"], "schedulingGroup": group}}
 
-    def _marking(self, removal: Removal, before: Mapping[str, Any]) -> ev.Payload:
-        """The event for a deletion that begins, or that still has finalizers after one was removed."""
+    def _terminating_payload(self, removal: Removal, before: Mapping[str, Any]) -> ev.Payload:
+        """The event for an object that begins to terminate, or that has lost a finalizer but still exists."""
         assert removal.object is not None
         fields: dict[str, Any] = {"key": removal.key}
         if removal.kind is POD:
@@ -313,9 +325,9 @@ class Batch:
         return ev.PAYLOADS[f"{removal.kind.name}Updated"](**fields)
 
     def _record(self, kind: Kind, key: str, manifest: dict[str, Any] | None) -> None:
-        self._done[kind.name, key] = manifest
+        self._changed[kind.name, key] = manifest
         if kind is PRIORITY_CLASS:
-            self._classes[key] = None
+            self._changed_classes[key] = None
 
     def _release_group_of(self, pod: Mapping[str, Any]) -> None:
         group = _group_of(pod)
@@ -328,10 +340,10 @@ class Batch:
             self._release(COMPOSITE_POD_GROUP, f"{group['metadata']['namespace']}/{parent}")
 
     def _release(self, kind: Kind, key: str) -> None:
-        """Delete a group that is being deleted, if nothing protects it any more."""
+        """Finish the deletion of a terminating group, if no Pod or child group protects it any more."""
         record = record_of(self._state, kind.name, key)
         being_deleted = isinstance(record, Group) and record.deletion is not None
-        if being_deleted or (kind.name, key) in self._done:
+        if being_deleted or (kind.name, key) in self._changed:
             removal = release(self, kind, key)
             if removal is not None:
                 self._remove(removal)
@@ -348,7 +360,7 @@ def _object_payload(kind: Kind, change: str, key: str, manifest: dict[str, Any])
     return ev.PAYLOADS[f"{kind.name}{change}"](**fields)
 
 
-def _gone(kind: Kind, key: str, manifest: Mapping[str, Any]) -> ev.Payload:
+def _deleted_payload(kind: Kind, key: str, manifest: Mapping[str, Any]) -> ev.Payload:
     fields: dict[str, Any] = {"key": key, "uid": manifest["metadata"].get("uid", "")}
     if kind is POD:
         fields |= _pod_fields(manifest)

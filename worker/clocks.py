@@ -19,7 +19,7 @@ class Clock(Protocol):
     """Returns the time in microseconds since 1970."""
 
     def now(self) -> int:
-        """The current time, never before a moment that was passed to `advance_to`."""
+        """The current time, never before a time that was passed to `advance_to`."""
         ...
 
     def advance_to(self, moment: int) -> None:
@@ -38,14 +38,14 @@ def steady_us() -> int:
 
 
 class SystemClock:
-    """The machine's clock, which continues from any later moment that was passed to `advance_to`."""
+    """The machine's clock, which continues from any later time that was passed to `advance_to`."""
 
     def __init__(self, *, wall: Callable[[], int] = wall_us, steady: Callable[[], int] = steady_us) -> None:
         self.wall = wall
         self.steady = steady
         self._ahead_us = -steady()  # the difference to the steady clock after the last `advance_to`
         self.offset_us = wall() - steady()
-        """What the steady clock lacks to be the date: at the start, or as given to `pin`."""
+        """The date minus the steady clock's time: as measured at the start, or as given to `pin`."""
         self._is_pinned = False
 
     def now(self) -> int:
@@ -70,7 +70,7 @@ class VirtualClock:
         self._now = start
 
     def now(self) -> int:
-        """The moment that was last set."""
+        """The time that was last set."""
         return self._now
 
     def advance_to(self, moment: int) -> None:

@@ -1,4 +1,9 @@
-"""One cluster: its log, the State computed from it, and requests to it."""
+"""One cluster: its log, the State computed from it, and requests to it.
+
+The State is changed in place. Requests, observations and runs of decisions are folded into it before their
+transaction commits. If the commit fails, the State is ahead of the log. It is then dropped, and computed
+again from a snapshot and the log when it is next read. Listeners are called only after the commit.
+"""
 
 import re
 import uuid
@@ -54,8 +59,8 @@ SMALL = 5_000
 that saving snapshots remains a small part of the work."""
 
 MOST_SMALL_ONES = 20
-"""The size of a cluster counts at most as so many small ones. Folding the events between two snapshots then
-takes a fraction of a second."""
+"""The largest factor by which SNAPSHOT_EVERY grows with the cluster. Folding the events between two snapshots
+then takes a fraction of a second."""
 
 WAYPOINT_EVERY = 1_000
 """Events between the snapshots that are saved when a past state is read, so that the next read is faster."""
@@ -71,8 +76,8 @@ SCHEDULER = "scheduler"
 USER = "user"
 IMPORT = "import"
 OBSERVER = "observer"
-"""The actors of decisions, of requests, of a recording's facts that ganger decides on itself, and of what is
-observed in a cluster that another scheduler runs."""
+"""The actors of events, in this order: ganger's decisions, users' requests, recorded facts that are imported
+for ganger to decide on, and facts that are observed in a real cluster."""
 
 Result = TypeVar("Result")
 
@@ -103,7 +108,7 @@ class Cluster:
         self.lock = FairLock()
         self.notes: list[str] = []
         self.jumps = 0
-        """How often the State went past events that are not in the log. Listeners did not get those."""
+        """How often the State skipped events that are not in the log. Listeners did not get these events."""
         self.is_recording = False
         """Whether this process records into the log. Then `refresh` leaves `start_over` to the recorder."""
         self.lost_head: Head | None = None
@@ -115,8 +120,8 @@ class Cluster:
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
         self._state: State | None = self._state_from(log.head().position)
         self.clock.advance_to(self._state.at)
-        self._founded = 0
-        """The position of the State that was dropped, while there is none."""
+        self._reload_position = 0
+        """While the State is dropped: the log position for which it will be computed again."""
 
     @classmethod
     def open(
@@ -154,16 +159,16 @@ class Cluster:
 
     @property
     def state(self) -> State:
-        """The current State. During a run of decisions it includes those that are not durable yet."""
+        """The current State. During `commit_run`, it includes decisions that are not durable yet."""
         if self._state is None:
             with self.lock:
                 if self._state is None:
-                    self._state = self._state_from(self._founded)
+                    self._state = self._state_from(self._reload_position)
         return self._state
 
     @property
     def is_observed(self) -> bool:
-        """Whether the log follows a real cluster, whoever decides there. Forks of it go their own way."""
+        """Whether the log follows a real cluster, under any scheduler. False for a fork of such a log."""
         return self.state.observed is not None and not self.log.is_fork()
 
     def whose_record(self) -> str:
@@ -175,7 +180,7 @@ class Cluster:
     def position(self) -> int:
         """The position of the State. Never waits, even while the State is computed again."""
         state = self._state
-        return self._founded if state is None else state.position
+        return self._reload_position if state is None else state.position
 
     def count(self, kind: Kind) -> int:
         """How many objects of a kind there are. Never waits; 0 while the State is computed again."""
@@ -197,13 +202,13 @@ class Cluster:
                     raise
                 self.start_over()
                 return []
-            self._move_on(events)
+            self._fold_and_publish(events)
             return events
 
     def start_over(self) -> None:
         """If the store went back, drop the State and fold the log that it has now. Raises StoreError.
 
-        `log` becomes a new object. The old one keeps failing, so that no reader mixes two histories.
+        `log` becomes a new object. The old object keeps failing, so that no reader mixes two histories.
         """
         with self.lock:
             lost, store = self.log.seen, self.log.store
@@ -231,7 +236,7 @@ class Cluster:
         return self._state_as_of(position)
 
     def moved_on(self, state: State, position: int) -> State:
-        """`state`, which is a past one of the caller, at a later `position`; a new one if that is faster."""
+        """Fold the caller's past `state` up to `position`, or load a new State if that is faster."""
         if position - state.position > 2 * snapshot_every(state):
             return self.state_at(position)
         return fold(state, self._read(state.position, position))
@@ -273,7 +278,7 @@ class Cluster:
         return as_shown(self.seen(record, state, now), manifest, counts_of(then, kind.name, [key]).get(key))
 
     def seen(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
-        """A record of `state` at `now`; by default the current one."""
+        """`record` as it appears in `state` at `now`; by default, in the current State and time."""
         if now is None:
             now = self.clock.now() if state is None else state.at
         return record_at(self.state if state is None else state, record, now)
@@ -379,9 +384,9 @@ class Cluster:
                 except PositionConflict:
                     continue
                 except _CannotFold as fault:
-                    unfoldable[fault.request] = fault.error
+                    unfoldable[fault.request] = fault.error  # try again without this request
                     continue
-                self._tell(events)
+                self._publish(events)
                 return results
 
     def append_observed(
@@ -389,7 +394,7 @@ class Cluster:
     ) -> list[Event]:
         """Append what was observed in a real cluster as one batch, which may be empty.
 
-        With `listing`, more of the same moment follows, so a snapshot waits for the next batch without it.
+        `listing` means that more of the same list follows, so no snapshot is saved until a batch without it.
         Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
         """
         drafts = [draft(payload, actor=OBSERVER) for payload in payloads]
@@ -405,13 +410,13 @@ class Cluster:
                     continue
                 except _CannotFold as fault:
                     raise fault.error from fault.__cause__
-                self._tell(events, listing=listing)
+                self._publish(events, listing=listing)
                 return events[len(events) - len(payloads) :]
 
     def _admit_all(
         self, requests: "Sequence[Request[Result]]", actor: str, unfoldable: Mapping[int, Exception]
     ) -> "tuple[list[Result | Exception], list[_Admitted]]":
-        """The result of each request except those in `unfoldable`, and the events to append."""
+        """Admit `requests` in order. Returns the result or error of each, and the events to append."""
         batch = self.new_batch()
         results: list[Result | Exception] = []
         admitted: list[_Admitted] = []
@@ -446,19 +451,19 @@ class Cluster:
         admit_again: "Callable[[], tuple[list[Result | Exception], list[_Admitted]]]",
         alongside: Alongside | None = None,
     ) -> list[Event]:
-        """Append what was `admitted`. It is folded before it is durable, so the log never has an event that
-        cannot be folded.
+        """Fold and append the `admitted` batches in one transaction. Returns all events new to the State.
 
-        If the log has moved on, other processes wait while the requests are admitted again. Otherwise a slow
-        process could be overtaken for ever. Returns all events that are new to the State. Raises _CannotFold,
-        and PositionConflict if the connection was lost and the log has moved on.
+        They are folded before the commit, so the log never has an event that cannot be folded. If the log has
+        grown, other processes wait while the requests are admitted again. Otherwise a slow process could be
+        overtaken for ever. `results` and `admitted` are updated in place. Raises _CannotFold, and
+        PositionConflict if the connection was lost and the log has grown.
         """
-        founded = self.state.position
+        start_position = self.state.position
         events: list[Event] = []
         folding = False
 
         def catch_up() -> list[AppendedBatch]:
-            events.extend(self._read(founded))
+            events.extend(self._read(start_position))
             self._fold(events)
             results[:], admitted[:] = admit_again()
             return [each.batch for each in admitted]
@@ -483,12 +488,12 @@ class Cluster:
 
         try:
             batches = [each.batch for each in admitted]
-            self._dated_log().append_all(
-                batches, expected=founded, check=fold_all, catch_up=catch_up, alongside=alongside
+            self._log_for_append().append_all(
+                batches, expected=start_position, check=fold_all, catch_up=catch_up, alongside=alongside
             )
         except BaseException:
-            if folding or events:
-                self._drop_state(founded)
+            if folding or events:  # the State may have been changed
+                self._drop_state(start_position)
             raise
         return events
 
@@ -513,7 +518,7 @@ class Cluster:
         """
         with self.lock:
             at = self.clock.now()
-            appended = self._dated_log().append(
+            appended = self._log_for_append().append(
                 [draft(payload, actor=actor, cause=cause) for payload in payloads],
                 at=at,
                 expected=self.state.position,
@@ -532,7 +537,7 @@ class Cluster:
         """
         with self.lock:
             at = self.clock.now()
-            appended = self._dated_log().append(
+            appended = self._log_for_append().append(
                 _drafts(decision),
                 at=at,
                 epoch=epoch,
@@ -547,27 +552,27 @@ class Cluster:
     def commit_run(self, decisions: "Iterable[Decision]", *, epoch: int | None = None) -> list[Event]:
         """Append decisions in one transaction, each as a batch of its own.
 
-        Each decision is folded before the next one is requested, which is then based on the new State. Raises
+        Each decision is folded before the next is requested, so the next is based on the new State. Raises
         PositionConflict, and appends nothing, if the log has moved on since the first decision, and
         StaleEpoch if another worker has taken over.
         """
         with self.lock:
-            founded = self.state.position
+            start_position = self.state.position
             try:
                 batches, events = self._assume(decisions, epoch)
-                for outcome in self._dated_log().append_all(batches, expected=founded):
+                for outcome in self._log_for_append().append_all(batches, expected=start_position):
                     if isinstance(outcome, GangerError):
                         raise outcome
             except BaseException:
-                self._drop_state(founded)
+                self._drop_state(start_position)
                 raise
-            self._tell(events)
+            self._publish(events)
             return events
 
     def _assume(
         self, decisions: "Iterable[Decision]", epoch: int | None
     ) -> tuple[list[AppendedBatch], list[Event]]:
-        """The batches and events of `decisions`, which are folded but not yet passed to listeners."""
+        """Fold `decisions` before they are durable, without calling listeners. Returns batches and events."""
         batches: list[AppendedBatch] = []
         events: list[Event] = []
         for decision in decisions:
@@ -593,7 +598,7 @@ class Cluster:
             raise result
         return result
 
-    def _dated_log(self) -> EventLog:
+    def _log_for_append(self) -> EventLog:
         """The log, for appending. Raises ClockWrong if this machine's clock is wrong."""
         if isinstance(self.clock, SystemClock):
             self.log.store.clock_skew.check(self.clock.wall, self.clock.steady)
@@ -608,31 +613,31 @@ class Cluster:
 
     def _fold_own(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
         """Fold events that this process has just appended, without reading them from the log."""
-        if first != self.state.position + 1:
+        if first != self.state.position + 1:  # another process has appended events before these
             return self.refresh()
         events = _events(payloads, first, at)
-        self._move_on(events)
+        self._fold_and_publish(events)
         return events
 
-    def _move_on(self, events: Sequence[Event]) -> None:
-        founded = self.state.position
+    def _fold_and_publish(self, events: Sequence[Event]) -> None:
+        start_position = self.state.position
         try:
             self._fold(events)
         except BaseException:
-            self._drop_state(founded)
+            self._drop_state(start_position)
             raise
-        self._tell(events)
+        self._publish(events)
 
-    def _drop_state(self, founded: int) -> None:
-        """Drop the State, which may be half changed. The next one is computed for position `founded`."""
-        self._founded, self._state = founded, None
+    def _drop_state(self, position: int) -> None:
+        """Drop the State, which may be half changed. It is computed again for `position` when it is read."""
+        self._reload_position, self._state = position, None
         self.past_totals.drop()
 
     def _fold(self, events: Sequence[Event]) -> None:
         state = self.state
         self.clock.advance_to(fold(state, self.past_totals.follow(state, events)).at)
 
-    def _tell(self, events: Sequence[Event], *, listing: bool = False) -> None:
+    def _publish(self, events: Sequence[Event], *, listing: bool = False) -> None:
         """Pass `events`, which are durable and folded, to the listeners. Save a snapshot if one is due."""
         if events:
             self.past_totals.save()
@@ -642,15 +647,15 @@ class Cluster:
             self._is_snapshot_due |= before // every != self.state.position // every
         if self._is_snapshot_due and not listing:
             self._is_snapshot_due = False
-            self._save(self.state)
+            self._save_snapshot(self.state)
 
-    def _save(self, state: State) -> None:
+    def _save_snapshot(self, state: State) -> None:
         """Save a snapshot of `state`, unless the store cannot be written."""
         if self._snapshots is None or self.log.store.read_only:
             return
         try:
             stored = self.log.get(state.position)
-            self.log.head()  # raises if `stored` is of another history than `state`
+            self.log.head()  # raises if `stored` belongs to another history than `state`
             if stored is not None:
                 self._snapshots.save(state.position, stored.hash, encode_state(state))
         except StoreError as error:
@@ -666,6 +671,7 @@ class Cluster:
                 self.jumps += 1
 
     def _state_as_of(self, position: int) -> State:
+        """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
         state = self._snapshot_at(position)
         if state.position > position:
             raise before_beginning(position, state.position)
@@ -673,7 +679,7 @@ class Cluster:
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []
             fold(state, counting(state, self._read(state.position, waypoint), counted))
-            self._save(state)
+            self._save_snapshot(state)
             self.past_totals.keep(counted)
         return fold(state, self._read(state.position, position))
 
@@ -693,7 +699,7 @@ class Cluster:
 
 
 class _Admitted(NamedTuple):
-    """The events of a request, which is given by its number."""
+    """The events of one admitted request. `request` is its index in the list of requests."""
 
     request: int
     payloads: Sequence[Payload]

@@ -49,7 +49,7 @@ class Kubelet:
         self._waiting_for_node: dict[str, list[str]] = {}
         """Pods by their missing node."""
         for key in state.pods if pods is None else pods:
-            self._note(state, key)
+            self._plan(state, key)
 
     def observe(self, state: State, events: Iterable[Event]) -> None:
         """Update the plans after `events`, which led to `state`."""
@@ -57,18 +57,18 @@ class Kubelet:
             payload = event.payload
             pod_of = _POD_OF.get(type(payload))
             if pod_of is not None:
-                self._note(state, pod_of(payload))
+                self._plan(state, pod_of(payload))
             elif isinstance(payload, NodeAdded):
                 for key in self._waiting_for_node.pop(payload.key, ()):
-                    self._note(state, key)
+                    self._plan(state, key)
 
     def next_due(self, state: State) -> int | None:
         """The time of the next start or end, in microseconds; None if there is none."""
         while self._work_queue:
-            moment, key = self._work_queue[0]
-            due = _moment(state, key)
-            if due == moment:
-                return moment
+            at, key = self._work_queue[0]
+            due = _next_transition(state, key)
+            if due == at:
+                return at
             heapq.heappop(self._work_queue)
             if due is None:
                 self._wait_for_node(state, key)
@@ -77,16 +77,16 @@ class Kubelet:
     def act(self, state: State, batch: Batch, now: int) -> None:
         """Put into `batch` everything that is due at `now`."""
         acted: set[str] = set()
-        while (moment := self.next_due(state)) is not None and moment <= now:
+        while (at := self.next_due(state)) is not None and at <= now:
             _, key = heapq.heappop(self._work_queue)
             if key not in acted:
                 acted.add(key)
-                _act_on(state.pods[key], batch, moment)
+                _act_on(state.pods[key], batch, at)
 
-    def _note(self, state: State, key: str) -> None:
-        moment = _moment(state, key)
-        if moment is not None:
-            heapq.heappush(self._work_queue, (moment, key))
+    def _plan(self, state: State, key: str) -> None:
+        at = _next_transition(state, key)
+        if at is not None:
+            heapq.heappush(self._work_queue, (at, key))
         else:
             self._wait_for_node(state, key)
 
@@ -97,7 +97,7 @@ class Kubelet:
             self._waiting_for_node.setdefault(pod.node, []).append(key)
 
 
-def _moment(state: State, key: str) -> int | None:
+def _next_transition(state: State, key: str) -> int | None:
     """When the Pod next starts or ends; None if it never does."""
     pod = state.pods.get(key)
     if pod is None or pod.node is None:
@@ -143,14 +143,14 @@ def _in_time(at: int | None) -> int | None:
     return None if at is None or at > LATEST else at
 
 
-def _act_on(pod: Pod, batch: Batch, moment: int) -> None:
+def _act_on(pod: Pod, batch: Batch, at: int) -> None:
     if pod.deletion is not None and not pod.held_back:
         batch.end_pod(pod.key)
     elif pod.deletion is None and pod.phase == "Pending":
         batch.observe_pod(pod.key, status_of(pod, "Running", batch.now))
     else:
-        phase = "Succeeded" if moment == _end_of_work(pod) else "Failed"
-        batch.observe_pod(pod.key, status_of(pod, phase, moment))
+        phase = "Succeeded" if at == _end_of_work(pod) else "Failed"
+        batch.observe_pod(pod.key, status_of(pod, phase, at))
 
 
 def status_of(pod: Pod, phase: str, now: int) -> dict[str, str]:

@@ -132,7 +132,7 @@ class ListedCluster(Cluster):
         return events
 
     def write_log(self) -> None:
-        """From now on `log` is the written one, which has hashes, and which threads can share."""
+        """Write the events into a store. From now on `log` has hashes, and threads can share it."""
         self.log = EventLog(self.log.store, self.log.stream)
 
     def event(self, position: int) -> Event:

@@ -91,7 +91,7 @@ def counts_of(state: State, kind: str, keys: Iterable[str]) -> dict[str, Counted
 
 
 def records_of(state: State, kind: str) -> Mapping[str, Record]:
-    """All objects of a kind that the log holds, by key, oldest first."""
+    """All objects of a kind that the State has, by key, oldest first."""
     match kind:
         case "Pod":
             return state.pods
@@ -132,7 +132,7 @@ def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
 def as_shown(record: Visible, manifest: Mapping[str, Any], count: Counted | None = None) -> dict[str, Any]:
     """The object as a user reads it, with conditions, nominated node and resourceVersion.
 
-    The gangs of other systems are shown as PodGroups, so their Pods name these.
+    The gangs of other systems are shown as PodGroups, so their Pods get a `schedulingGroup`.
 
     `count` is the computed status of a PodDisruptionBudget without a status.
     """

@@ -1,8 +1,8 @@
 """The totals of a cluster's past: counted at round times while events are folded, and kept as samples.
 
-A chart of a day needs the totals at a hundred moments. A State can be folded for each, but that takes as long
-as there are events in that day. So whenever a round time passes between two events, the State between them is
-counted before the second one changes it.
+A chart of a day needs the totals at a hundred points in time. Folding a State for each point would read all
+events of that day. So whenever a round time, a multiple of ROUND, passes between two events, the State
+between them is counted before the second event changes it.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,10 +18,10 @@ from ganger.store.errors import StoreError
 from ganger.store.samples import Sample, Samples
 
 ROUND: Final = 300 * SECOND
-"""The time between two round times. Charts whose moments are further apart use multiples of it."""
+"""The time between two round times. Charts whose points are further apart use multiples of it."""
 
 LEAST_EVENTS: Final = 250
-"""Events between two samples at least, so that a simulation of quiet years does little else than count.
+"""The fewest events between two samples, so that a simulation of quiet years does not mostly count totals.
 To fold so few events again takes some milliseconds."""
 
 TOTALS_FORMAT: Final = 2
@@ -99,8 +99,10 @@ class PastTotals:
             return  # they are a cache
 
     def kept(self, first: int, last: int, *, every: int) -> list[TotalsBetween]:
-        """What is known at positions from `first` to `last`, in order, about multiples of `every`
-        microseconds."""
+        """The saved totals at positions from `first` to `last`, in order.
+
+        Only totals with a multiple of `every` microseconds between their two events are returned.
+        """
         if self._samples is None:
             return []
         return [

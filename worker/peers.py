@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final
 
 TTL_S: Final = 15.0
-"""How long an unchanged heartbeat means that a process still runs."""
+"""How long a process still counts as running after its heartbeat last changed."""
 
 _BOOT = Path("/proc/sys/kernel/random/boot_id")
 _NAMESPACE = Path("/proc/self/ns/pid")

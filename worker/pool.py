@@ -3,7 +3,7 @@
 A process works on a cluster while it has the cluster's lease, which it takes when the log has grown. A
 cluster is settled when nothing waits and nothing becomes due. Some time later the process releases the lease
 and writes up to which position the cluster is settled. No process opens the cluster again before its log
-grows. Every few seconds each process looks for clusters that are not settled and without a worker, and takes
+grows. Every few seconds each process looks for clusters that are not settled and have no worker, and takes
 them over.
 
 So a settled cluster costs nothing, and a process writes one heartbeat for all its clusters.
@@ -48,16 +48,15 @@ _PAUSES_S: Final = (1.0, 15.0)
 FINAL: Final[tuple[type[Exception], ...]] = (CorruptLog, StoreDamaged, NotAStore)
 """Errors that a retry cannot fix. After any other error the worker tries again."""
 
-_LOOK: Final = ""
-"""The item in the work queue, among cluster names, for the search for more clusters."""
+_SEARCH: Final = ""
+"""The work queue's item for the search for clusters without a worker. All other items are cluster names."""
 
 log = logging.getLogger("ganger.worker")
 
 
 @dataclass(slots=True)
 class _Job:
-    """A cluster that this process works on, or has worked on. Only the thread that has taken it changes
-    it."""
+    """This process's work on one cluster. Only the thread that took it from the work queue changes it."""
 
     worker: Worker | None = None
     lease: Lease | None = None
@@ -79,9 +78,9 @@ class Pool:
     """Works on all clusters of `store` that are not settled, or on `only` one, from `start` to `stop`.
 
     `open_worker` creates the worker of a cluster when it is first needed, and again after an error. `paused`
-    and `ended` have the errors by cluster: those after which the worker tries again, and those that a retry
-    cannot fix, whose types are in `final`. `on_rest` is called when nothing is due in a cluster, with the
-    moment of the next step or None; `on_end` when a worker has stopped.
+    has, by cluster, the errors after which the worker tries again. `ended` has the errors that a retry cannot
+    fix, whose types are in `final`. `on_rest` is called when nothing is due in a cluster, with the time of
+    the next step or None. `on_end` is called when a worker has stopped for good.
     """
 
     def __init__(
@@ -108,23 +107,23 @@ class Pool:
         self._peers = Peers(steady)
         self._work_queue: WorkQueue[str] = WorkQueue(steady)
         self._jobs: dict[str, _Job] = {}
-        self._left: dict[str, int] = {}
+        self._abandoned: dict[str, int] = {}
         """Clusters without a worker, each with the epoch of its last lease."""
         self._elsewhere: set[str] = set()
         """Clusters with a worker in another process."""
-        self._pauses: dict[str, float] = {}
+        self._backoff_s: dict[str, float] = {}
         self._threads: list[Thread] = []
         self._stopping = Event()
         self._unsubscribe: Callable[[], None] = lambda: None
-        self._work_queue.plan(_LOOK)
+        self._work_queue.plan(_SEARCH)
 
     def start(self, threads: int = THREADS) -> None:
         """Start the threads."""
         self._threads = [Thread(target=self._run, name=f"worker-{n}", daemon=True) for n in range(threads)]
-        self._threads.append(Thread(target=self._live, name="heartbeat", daemon=True))
+        self._threads.append(Thread(target=self._send_heartbeats, name="heartbeat", daemon=True))
         for thread in self._threads:
             thread.start()
-        self._unsubscribe = self._store.change_feed.subscribe(self._told)
+        self._unsubscribe = self._store.change_feed.subscribe(self._on_append)
 
     def stop(self) -> None:
         """Stop after the current steps, and release the leases."""
@@ -133,26 +132,26 @@ class Pool:
         self._work_queue.close()
         for thread in self._threads:
             thread.join()
-        held = {
+        positions = {
             job.lease: UNSETTLED if job.settled_s is None else job.position
             for job in self._jobs.values()
             if job.lease is not None
         }
         try:
-            release(self._store, held)
+            release(self._store, positions)
         except StoreError as error:
             log.warning("leases could not be released, so other processes must wait for them: %s", error)
 
     def turn(self, *, wait: bool = False) -> bool:
-        """Do the next thing that is due. False if there is none; with `wait`, False when the pool stops."""
+        """Do the next item of the work queue. False if none is due; with `wait`, when the pool stops."""
         name = self._work_queue.take(wait=wait)
         if name is None:
             return False
         try:
-            delay_s = self._look() if name == _LOOK else self._work_on(name)
+            delay_s = self._search() if name == _SEARCH else self._work_on(name)
             if delay_s is not None:
                 self._work_queue.plan(name, delay_s)
-            self._go_on(name)
+            self._resume(name)
         except self._final as error:
             self._end(name, error)
         except Exception as error:  # noqa: BLE001 — logged, and tried again
@@ -173,7 +172,7 @@ class Pool:
             except Exception:  # even error handling failed; the thread must continue
                 log.exception("internal error in a worker thread")
 
-    def _live(self) -> None:
+    def _send_heartbeats(self) -> None:
         missed = False
         while not self._stopping.wait(BEAT_S):
             try:
@@ -185,21 +184,21 @@ class Pool:
             else:
                 missed = False
 
-    def _told(self, stream: str, position: int) -> None:
-        """Plan the work after `stream` has grown."""
+    def _on_append(self, stream: str, position: int) -> None:
+        """Plan the work on `stream`, which has grown to `position`. Called by the store's change feed."""
         if self._only not in (None, stream) or any(
             stream in each for each in (self._elsewhere, self.paused, self.ended)
         ):
             return
         job = self._jobs.get(stream)
         if job is None or job.lease is None:
-            self._work_queue.plan(_LOOK)
+            self._work_queue.plan(_SEARCH)
         elif position > job.position:
             self._work_queue.plan(stream)
 
     # Which clusters to work on
 
-    def _look(self) -> float:
+    def _search(self) -> float:
         """Plan the clusters that need work and have no worker; return the seconds until the next search."""
         if self._only is None:
             self._release_settled()
@@ -209,10 +208,11 @@ class Pool:
             if self._only not in (None, name) or name in self.ended:
                 continue
             job = self._jobs.get(name)
+            # The lease belongs to this process, or it is free or abandoned, or a running process has it.
             if job is not None and job.lease is not None and job.lease.epoch >= found.epoch:
                 self._plan_again(name, job, found)
             elif found.holder in (None, self.name) or self._peers.has_gone(found.holder, found.beat):
-                self._left[name] = found.epoch
+                self._abandoned[name] = found.epoch
                 self._work_queue.plan(name)
             else:
                 elsewhere.add(name)
@@ -232,20 +232,21 @@ class Pool:
 
     def _release_settled(self) -> None:
         """Release the leases of clusters that settled some time ago, in one transaction."""
+        # Claim each cluster, so that no thread works on it, and then check again that it is still settled.
         settled = {
             name: job
             for name, job in list(self._jobs.items())
             if self._can_be_released(job) and self._work_queue.claim(name)
         }
         try:
-            held = {
+            positions = {
                 job.lease: job.position
                 for job in settled.values()
                 if self._can_be_released(job) and job.lease
             }
-            release(self._store, held)
+            release(self._store, positions)
             for job in settled.values():
-                if job.lease in held:
+                if job.lease in positions:
                     job.lease = None
         finally:
             for name in settled:
@@ -256,11 +257,10 @@ class Pool:
             job.lease is not None and job.settled_s is not None and self._steady() - job.settled_s >= LINGER_S
         )
 
-    # Working on one
+    # Working on one cluster
 
     def _work_on(self, name: str) -> float | None:
-        """Do the next step in a cluster; return the seconds until the next one, None if only an event can
-        cause it."""
+        """Do one step in a cluster. Returns the seconds after which `turn` should plan it again, or None."""
         job = self._jobs.setdefault(name, _Job())
         lease = job.lease = self._lease_of(name, job)
         if lease is None:
@@ -268,13 +268,14 @@ class Pool:
         worker = job.worker = job.worker or self._open_worker(name)
         worker.epoch = lease.epoch
         try:
-            moved = worker.step()
+            has_progressed = worker.step()
         except StaleEpoch:  # another process has taken over
             self._release_lease(name)
             return None
-        if not moved:
-            return self._rest(job, worker)
+        if not has_progressed:
+            return self._note_idle(job, worker)
         job.settled_s = None
+        # Continue at once, unless a caller is using the cluster and the worker is not behind.
         if not worker.cluster.lock.taken or worker.behind:
             return 0.0
         self._work_queue.postpone(name, _GIVE_WAY_S)
@@ -282,14 +283,14 @@ class Pool:
 
     def _lease_of(self, name: str, job: _Job) -> Lease | None:
         """The lease of a cluster, taken if this process does not have it; None if another process has it."""
-        left = self._left.pop(name, None)
-        if job.lease is not None and (left is None or left < job.lease.epoch):
+        abandoned_epoch = self._abandoned.pop(name, None)
+        if job.lease is not None and (abandoned_epoch is None or abandoned_epoch < job.lease.epoch):
             return job.lease
         with suppress(LeaseHeld):  # another process was faster
-            return acquire(self._store, name, self.name, abandoned=left)
+            return acquire(self._store, name, self.name, abandoned=abandoned_epoch)
         return None
 
-    def _rest(self, job: _Job, worker: Worker) -> float | None:
+    def _note_idle(self, job: _Job, worker: Worker) -> float | None:
         """Update the job of a cluster in which nothing is due; return the seconds until something is."""
         with worker.cluster.lock:
             state = worker.cluster.state
@@ -307,21 +308,20 @@ class Pool:
     # When something is wrong
 
     def _pause(self, name: str, error: Exception) -> None:
-        """Log the first error, release the lease, and plan a retry after a pause, which gets longer each
-        time."""
+        """Log the first error, release the lease, and plan a retry with exponential backoff."""
         if name not in self.paused:
             expected = isinstance(error, GangerError)
             log.warning("%s pauses: %s", worker_of(name), error, exc_info=not expected)
         first, most = _PAUSES_S
-        self._pauses[name] = min(2 * self._pauses.get(name, first / 2), most)
+        self._backoff_s[name] = min(2 * self._backoff_s.get(name, first / 2), most)
         self.paused[name] = error
-        self._work_queue.postpone(name, self._pauses[name])
+        self._work_queue.postpone(name, self._backoff_s[name])
         self._release_lease(name)
 
-    def _go_on(self, name: str) -> None:
+    def _resume(self, name: str) -> None:
         """Log that the worker continues, if it had paused."""
         if self.paused.pop(name, None) is not None:
-            del self._pauses[name]
+            del self._backoff_s[name]
             log.warning("%s continues", worker_of(name))
 
     def _end(self, name: str, error: Exception) -> None:
@@ -341,10 +341,10 @@ class Pool:
             job.worker = None
         if job.lease is not None:
             lease, job.lease = job.lease, None
-            with suppress(StoreError):  # the next search finds that this process still has it
+            with suppress(StoreError):  # the next search finds that this process still has the lease
                 release(self._store, {lease: UNSETTLED})
 
 
 def worker_of(name: str) -> str:
     """What `name`, a key of `Pool.paused` and `Pool.ended`, is called in messages."""
-    return "the search for clusters to schedule" if name == _LOOK else f"the scheduler of cluster {name!r}"
+    return "the search for clusters to schedule" if name == _SEARCH else f"the scheduler of cluster {name!r}"

@@ -25,14 +25,14 @@ class Answer:
 
 
 @dataclass(frozen=True)
-class _Asked:
+class _PendingRequest:
     request: Request[RequestOutcome]
     about: str | None
     answer: Future[Answer]
 
 
 class Requests:
-    """Accepts requests to `cluster` from any thread. `close` answers those that wait, and ends.
+    """Accepts requests to `cluster` from any thread. `close` waits until all are answered.
 
     While one transaction is committed, the next requests are collected. A caller gets its answer after the
     commit. `threads` serve many clusters in turn, one transaction at a time.
@@ -41,7 +41,7 @@ class Requests:
     def __init__(self, cluster: Cluster, threads: Executor) -> None:
         self._cluster = cluster
         self._threads = threads
-        self._waiting: deque[_Asked] = deque()
+        self._waiting: deque[_PendingRequest] = deque()
         self._changed = threading.Condition()
         self._busy = False
         self._closed = False
@@ -56,15 +56,15 @@ class Requests:
     ) -> Future[Answer]:
         """Call `admit` with a batch of the cluster. `about` names the object: two requests about the same
         object are never committed together, since the second must see the version that the first created."""
-        asked = _Asked(Request(admit, dry_run, user=user), about, Future())
+        pending = _PendingRequest(Request(admit, dry_run, user=user), about, Future())
         with self._changed:
             if self._closed:
                 raise StoreUnavailable("the server is shutting down: try again later")
-            self._waiting.append(asked)
+            self._waiting.append(pending)
             if not self._busy:
                 self._busy = True
                 self._threads.submit(self._run)
-        return asked.answer
+        return pending.answer
 
     def close(self) -> None:
         """Accept no more requests, and return when all accepted ones are answered."""
@@ -82,47 +82,47 @@ class Requests:
                 self._busy = False
                 self._changed.notify_all()
 
-    def _next_group(self) -> list[_Asked]:
+    def _next_group(self) -> list[_PendingRequest]:
         """Take the oldest requests for one transaction."""
-        group: list[_Asked] = []
+        group: list[_PendingRequest] = []
         named: set[str] = set()
         with self._changed:
             while self._waiting and len(group) < MOST and self._waiting[0].about not in named:
-                asked = self._waiting.popleft()
-                group.append(asked)
-                if asked.about is not None:
-                    named.add(asked.about)
+                pending = self._waiting.popleft()
+                group.append(pending)
+                if pending.about is not None:
+                    named.add(pending.about)
         return group
 
-    def _answer(self, group: list[_Asked]) -> None:
+    def _answer(self, group: list[_PendingRequest]) -> None:
         try:
             with self._cluster.lock:
-                results = self._cluster.answer([asked.request for asked in group])
+                results = self._cluster.answer([pending.request for pending in group])
                 answers = [self._present(*pair) for pair in zip(group, results, strict=True)]
         except Exception as error:  # noqa: BLE001 — raised in every caller's thread
-            for asked in group:
-                if asked.answer.set_running_or_notify_cancel():
-                    asked.answer.set_exception(error)
+            for pending in group:
+                if pending.answer.set_running_or_notify_cancel():
+                    pending.answer.set_exception(error)
             return
-        for asked, answer in zip(group, answers, strict=True):
-            if not asked.answer.set_running_or_notify_cancel():
+        for pending, answer in zip(group, answers, strict=True):
+            if not pending.answer.set_running_or_notify_cancel():
                 continue  # the caller no longer waits; its request was carried out
             if isinstance(answer, Exception):
-                asked.answer.set_exception(answer)
+                pending.answer.set_exception(answer)
             else:
-                asked.answer.set_result(answer)
+                pending.answer.set_result(answer)
 
-    def _present(self, asked: _Asked, result: RequestOutcome | Exception) -> Answer | Exception:
+    def _present(self, pending: _PendingRequest, result: RequestOutcome | Exception) -> Answer | Exception:
         """The answer to one request. An error here does not affect other requests."""
         if isinstance(result, Exception):
             return result
         try:
-            return Answer(result, self._shown(asked, result))
+            return Answer(result, self._shown(pending, result))
         except Exception as error:  # noqa: BLE001 — raised in the caller's thread
             return error
 
-    def _shown(self, asked: _Asked, outcome: RequestOutcome) -> dict[str, Any] | None:
-        if outcome.object is None or asked.request.dry_run:
+    def _shown(self, pending: _PendingRequest, outcome: RequestOutcome) -> dict[str, Any] | None:
+        if outcome.object is None or pending.request.dry_run:
             return outcome.object
         cluster, kind, key = self._cluster, outcome.kind.name, outcome.key
         if outcome.change == "terminating":

@@ -13,7 +13,7 @@ _FEW = 64
 
 
 class WorkQueue(Generic[Item]):
-    """Items, each due at a moment of the clock `steady` (seconds).
+    """Items, each due at a time on the clock `steady` (seconds).
 
     The item that is due first is taken first. A new plan goes behind everything that is already due, so an
     item that is planned again and again does not delay the others.
@@ -30,7 +30,7 @@ class WorkQueue(Generic[Item]):
         self._closed = False
 
     def plan(self, item: Item, delay_s: float = 0.0) -> None:
-        """Plan `item` for `delay_s` seconds from now, unless it is already planned for an earlier moment."""
+        """Plan `item` for `delay_s` seconds from now, unless it is already planned for an earlier time."""
         due = self._steady() + delay_s
         with self._changed:
             due = max(due, self._postponed.get(item, due))
@@ -87,19 +87,19 @@ class WorkQueue(Generic[Item]):
 
     def _push(self, item: Item) -> None:
         if len(self._heap) > 2 * len(self._due) + _FEW:  # most entries are outdated plans
-            self._heap = [each for each in self._heap if self._stands(each)]
+            self._heap = [each for each in self._heap if self._is_current(each)]
             heapq.heapify(self._heap)
         heapq.heappush(self._heap, (self._due[item], next(self._order), item))
         self._changed.notify()
 
-    def _stands(self, planned: tuple[float, int, Item]) -> bool:
+    def _is_current(self, planned: tuple[float, int, Item]) -> bool:
         due, _, item = planned
         return item not in self._taken and self._due.get(item) == due
 
     def _until_next(self) -> float | None:
         """Seconds until the next item is due; None if there is none."""
         while self._heap:
-            if self._stands(self._heap[0]):
+            if self._is_current(self._heap[0]):
                 return self._heap[0][0] - self._steady()
             heapq.heappop(self._heap)
         return None

@@ -17,7 +17,7 @@ def groups_needed(world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]) 
         if workload is not None and is_missing and (group := group_in(workload, name, template)):
             yield group
     elif kind is WORKLOAD and _is_of_1_35(manifest):
-        pods = filter(None, map(_named_by, _beside(world, POD, manifest)))
+        pods = filter(None, map(_named_by, _in_namespace_of(world, POD, manifest)))
         gangs = {name: template for owner, name, template in pods if owner == manifest["metadata"]["name"]}
         for name, template in sorted((gangs | groups_made_of(world, manifest)).items()):
             if (group := group_in(manifest, name, template)) is not None:
@@ -26,7 +26,9 @@ def groups_needed(world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]) 
 
 def groups_made_of(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
     """The template of each PodGroup that was made of `workload`, by the name of the group."""
-    groups = filter(_is_of_1_35, _beside(world, POD_GROUP, workload)) if _is_of_1_35(workload) else ()
+    groups = (
+        filter(_is_of_1_35, _in_namespace_of(world, POD_GROUP, workload)) if _is_of_1_35(workload) else ()
+    )
     return {
         group["metadata"]["name"]: reference["templateName"]
         for group in groups
@@ -51,7 +53,9 @@ def _is_of_1_35(manifest: Mapping[str, Any]) -> bool:
     return alpha_version_of(manifest["metadata"].get("annotations")) == V1ALPHA1
 
 
-def _beside(world: OtherObjects, kind: Kind, workload: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+def _in_namespace_of(
+    world: OtherObjects, kind: Kind, workload: Mapping[str, Any]
+) -> Iterator[Mapping[str, Any]]:
     """The objects of `kind` in the namespace of `workload`."""
     prefix = f"{workload['metadata']['namespace']}/"
     return filter(

@@ -1,4 +1,4 @@
-"""A record changes hands: between a recorder that only watches, and one in whose turns ganger schedules."""
+"""Hands a cluster's log over between a recorder that only watches and a recorder that also schedules."""
 
 import logging
 import time
@@ -16,7 +16,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S, Peers, own_name
 
 LOOK_S: Final = 0.25
-"""How often a process looks at a lease that another one holds."""
+"""How often a process checks a lease that another process has."""
 
 log = logging.getLogger("ganger.recorder")
 
@@ -29,21 +29,24 @@ class SchedulerRole(NamedTuple):
 
 
 class SchedulerHook(Protocol):
-    """The part of a scheduler in the turns of a recorder, while it has the lease with `epoch`."""
+    """What a scheduler adds to each turn of the recorder's loop, while it has the lease with `epoch`."""
 
     role: SchedulerRole
     epoch: int
     reconciler: Reconciler
 
     def note(self, arrivals: Sequence[Arrival]) -> None:
-        """Take note of what was just written."""
+        """Take note of the `arrivals` that the recorder has just written to the log."""
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
-        """Act on a log that is current. Returns the seconds until more is due, or why it may not act."""
+        """Decide and act on a current log. Returns the seconds until more is due, or why it may not act."""
 
 
 def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
-    """The facts after which ganger has `role` in the log, or none. Pods of an earlier name are given up."""
+    """The facts that give ganger `role` in the log; with None, ganger only watches.
+
+    ganger no longer schedules the Pods of an earlier scheduler name.
+    """
     assert state.observed is not None, "a recorder has begun the log"
     if role is None:
         return state.observed.handed_to(())
@@ -51,7 +54,7 @@ def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
 
 
 def refuse_while_scheduled(cluster: Cluster) -> None:
-    """Raise Forbidden if a scheduler runs on this record. One that has gone silent loses its lease."""
+    """Raise Forbidden if a scheduler runs on this log. A scheduler without heartbeats loses its lease."""
     store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed
     if observed is None or not observed.schedules:
         return

@@ -1,1 +1,1 @@
-"""`ganger schedule`: decides for a real cluster, and carries out what the log has."""
+"""`ganger schedule`: makes the decisions for a real cluster, logs them, and then carries them out."""

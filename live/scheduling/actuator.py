@@ -1,4 +1,4 @@
-"""What acts on a real cluster, and what it gets to see of the loop that records and decides."""
+"""The interface of an actuator, which carries out logged decisions by requests to the API server."""
 
 from __future__ import annotations
 
@@ -15,29 +15,29 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TurnContext:
-    """One turn of an actuator. All that the State of `cluster` has is committed."""
+    """What an actuator is given for one turn. Every event in the State of `cluster` is already committed."""
 
     cluster: Cluster
     now: int
     """In microseconds."""
     events: Sequence[Event]
-    """What was committed since the last turn of this actuator began, its own facts included."""
+    """The events committed since this actuator's last turn began, including the facts that it returned."""
     is_first: bool
-    """After a start or a takeover, `events` do not tell what is left to do. The State does."""
+    """True after a start or a takeover. The remaining work must then be read from the State, not `events`."""
     version_of: Callable[[str, str], str]
     """The newest resourceVersion of an object, by kind (`Pod`) and key; empty if it is gone."""
     requests: Requests
 
 
 class Actuator(Protocol):
-    """Carries out a part of what the log has decided.
+    """Carries out one part of the logged decisions, such as evictions or bindings.
 
-    It gets turns only while this replica leads, the store is there, and Nodes and Pods are current. Turns
-    come many times a second, so one without work must be cheap.
+    It gets turns only while this replica is the leader, the store is reachable, and the watches of Nodes and
+    Pods are current. There are many turns a second, so a turn without work must be cheap.
     """
 
     def turn(self, turn_context: TurnContext) -> Sequence[Payload]:
         """Send requests and read answers, without waiting. Returns the facts to commit, as one batch."""
 
     def close(self) -> None:
-        """No turn follows."""
+        """The leader's term has ended. No turn follows."""

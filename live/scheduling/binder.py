@@ -1,9 +1,11 @@
-"""Binds the assumed Pods of the State: those of one decision pass one barrier, or all are given up.
+"""Binds the assumed Pods of the State. The Pods of one decision pass a barrier together, or all fail.
 
-Before the barrier, all members get their volumes and devices and pass a dry run. That reserves nothing, so a
-member can still be refused after it. Then that member alone is given up, and the gang is short.
+Before the barrier, all members get their volumes and devices and pass a dry run of their binding. A dry run
+reserves nothing, so the API server can still refuse a member after the barrier. Then only that member is
+pending again, and the gang has fewer bound Pods than was decided.
 
-Only the watch completes a binding. A Pod keeps its room for as long as a binding of it may still arrive.
+Only the watch completes a binding. A Pod stays assumed, and uses its node's capacity, for as long as a
+binding request for it may still arrive.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -30,7 +32,7 @@ Prepare: TypeAlias = Callable[[TurnContext, Pod], Readiness]
 
 
 class Binder:
-    """The actuator of PodAssumed. `prepare` tells whether a Pod has its volumes and devices."""
+    """The Actuator that carries out PodAssumed events. `prepare` checks a Pod's volumes and devices."""
 
     def __init__(self, prepare: Prepare) -> None:
         self._prepare = prepare
@@ -52,6 +54,7 @@ class Binder:
         self._barriers = []
 
     def _new_barriers(self, turn_context: TurnContext) -> list["_Barrier"]:
+        """One barrier for each decision whose assumed Pods have no barrier yet."""
         state = turn_context.cluster.state
         known = {member.requests.key for barrier in self._barriers for member in barrier.members}
         decisions: dict[tuple[str, int | None], list[Pod]] = {}
@@ -65,16 +68,16 @@ class Binder:
 
 
 class _Member:
-    """An assumed Pod. `position` is that of its PodAssumed; None if an earlier leader may have bound it."""
+    """An assumed Pod. `position` is where its PodAssumed is; None if an earlier leader may have bound it."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, entity: str, position: int | None) -> None:
         self.requests = PodRequests(turn_context, pod, entity)
         self.node, self.assumed = str(pod.node), pod.assumed
         self.is_ready = self.has_passed = False
         self.failure: str | None = None
-        """Why it is given up."""
+        """Why the Pod will not be bound."""
         self.may_land = position is None
-        """Whether a binding without an answer may still succeed."""
+        """Whether a binding request that got no clear answer may still succeed."""
         self._position = position
         self._conflict: tuple[str, str] | None = None
         """The message of a 409 or 404 until the Pod is read, and the resourceVersion that was sent."""
@@ -82,11 +85,12 @@ class _Member:
 
     @property
     def is_bound(self) -> bool:
-        """Whether the server has said so, of whichever node."""
+        """Whether an answer of the API server has shown the Pod as bound, to any node."""
         return self.requests.node is not None
 
     @property
     def is_open(self) -> bool:
+        """Whether the Pod is neither bound nor being deleted, as far as the answers show."""
         return not (self.is_bound or self.requests.is_leaving)
 
     @property
@@ -129,6 +133,7 @@ class _Member:
             self._bind(turn_context, is_dry=is_dry)
 
     def _void_bindings(self, turn_context: TurnContext, message: str) -> None:
+        """Change the Pod's resourceVersion, so that a binding request that is still in flight fails."""
         if not self.requests.version:
             self.requests.read(turn_context)
             return
@@ -161,7 +166,7 @@ class _Member:
 
 
 class _Barrier:
-    """The Pods that one decision has assumed, for as long as they are."""
+    """The Pods that one decision has assumed, for as long as they are assumed."""
 
     def __init__(
         self, turn_context: TurnContext, entity: str, pods: Sequence[Pod], positions: dict[str, int]
@@ -169,7 +174,7 @@ class _Barrier:
         self.members = [_Member(turn_context, pod, entity, positions.get(pod.uid)) for pod in pods]
         self._is_passed = False
         self._is_delayed = False
-        """Whether a request has failed. The others may then wait long in their lane before they leave."""
+        """Whether a request has failed. The other requests may then wait long in their lane."""
         self._deadline = turn_context.now + BIND_TIMEOUT_US
         self._failure: str | None = None
         if any(member.may_land for member in self.members):
@@ -193,21 +198,24 @@ class _Barrier:
 
     def turn(self, turn_context: TurnContext, prepare: Prepare) -> list[BindingFailed]:
         state = turn_context.cluster.state
+        # 1. Read the answers, and check each member against the current State.
         for member in self.members:
             member.take_answer(turn_context.now)
             self._is_delayed |= member.requests.failures > 0
             is_tried = member.is_open and member.failure is None
             if is_tried and (problem := self._problem(turn_context, member, prepare)):
                 member.fail(problem)
+        # 2. Pass the barrier once all unbound members have passed their dry run. One failure fails all.
         if not self._is_passed:
-            self._judge(state)
+            self._check_barrier(state)
+        # 3. Send dry runs once all members have their claims, and real bindings after the barrier.
         if self._is_passed or self._failure or all(each.is_ready or each.is_bound for each in self.members):
             for member in self.members:
                 member.ask(turn_context, is_dry=not self._is_passed)
-        return list(self._given_up(state))
+        return list(self._failed_bindings(state))
 
     def _problem(self, turn_context: TurnContext, member: _Member, prepare: Prepare) -> str | None:
-        """Why `member` is not to be bound, as far as the State tells."""
+        """Why `member` must not be bound, according to the State; None if there is no such reason."""
         state = turn_context.cluster.state
         pod = state.pods[member.requests.key]
         if pod.deletion is not None:
@@ -222,13 +230,14 @@ class _Barrier:
         ):
             lacks = "an answer of the API server" if member.is_ready else "its volumes or devices"
             return f"Pod {pod.key} has timed out waiting for {lacks}"
-        may_leave = member.requests.may_ask(turn_context.now) or (
+        # The node is checked only when a request for this member may be about to be sent.
+        may_be_sent = member.requests.may_ask(turn_context.now) or (
             self._is_delayed and bool(turn_context.events) and member.requests.is_queued
         )
-        is_due = may_leave and (self._is_passed or not member.has_passed)
+        is_due = may_be_sent and (self._is_passed or not member.has_passed)
         return node_problem(state, pod) if is_due else None
 
-    def _judge(self, state: State) -> None:
+    def _check_barrier(self, state: State) -> None:
         """Pass the barrier, fail all members, or go on waiting."""
         for member in self.members:
             if member.requests.is_leaving:
@@ -244,13 +253,13 @@ class _Barrier:
             for member in self.members:
                 member.fail(self._failure)
 
-    def _given_up(self, state: State) -> Iterator[BindingFailed]:
-        """The members that are pending again. Before the barrier, they all are at once."""
+    def _failed_bindings(self, state: State) -> Iterator[BindingFailed]:
+        """Fail the bindings that can no longer succeed. Before the barrier, all members fail together."""
         failed = []
         for member in self.members:
             pod = state.pods[member.requests.key]
             if pod.deletion is not None:
-                # The server binds no Pod that is being deleted. A victim keeps its room until it is.
+                # The API server binds no terminating Pod. A victim stays assumed until it is terminating.
                 if pod.deletion_observed and not member.is_bound:
                     failed.append((member, pod))
             elif member.failure is not None and member.is_open:

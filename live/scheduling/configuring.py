@@ -1,6 +1,6 @@
-"""When a replica puts its own configuration into the log: once, and not over a change that it has seen.
+"""A replica puts its own configuration into the log once, and never over a change made since it started.
 
-So replicas with different files do not take turns at changing it.
+So replicas with different configuration files do not keep overwriting each other.
 """
 
 import logging
@@ -17,21 +17,21 @@ log = logging.getLogger("ganger.recorder")
 
 
 class Configuring:
-    """A process that starts now, with the configuration `wanted`; with None, it takes the log's."""
+    """Applies `wanted` for a process that starts now. With None, the log's configuration stays."""
 
     def __init__(self, cluster: Cluster, wanted: SchedulerConfigured | None) -> None:
         self._cluster = cluster
         self._wanted = wanted
         self._at_start = cluster.state.config
         self._has_changed = False
-        cluster.listen(self._hear)
+        cluster.listen(self._on_events)
 
     def due(self) -> list[SchedulerConfigured]:
         """What a leader must commit before it decides."""
         wanted, found = self._wanted, self._cluster.state.config
         if wanted is None or _effect(wanted) == _effect(found):
             self._wanted = None
-        elif self._has_changed or found != self._at_start:  # the event of a change can be pruned unheard
+        elif self._has_changed or found != self._at_start:  # pruning can hide a change's event
             log.warning(
                 "the configuration has changed since this replica started, so it keeps that of the log, "
                 "with the policy %s; restart it to apply its own",
@@ -40,7 +40,7 @@ class Configuring:
             self._wanted = None
         return [] if self._wanted is None else [self._wanted]
 
-    def _hear(self, _: State, events: Sequence[Event]) -> None:
+    def _on_events(self, _: State, events: Sequence[Event]) -> None:
         if self._wanted is not None and any(isinstance(each.payload, SchedulerConfigured) for each in events):
             self._has_changed = True
 

@@ -1,7 +1,7 @@
-"""Tells ganger's own preemptions from the disruptions that it only observes.
+"""Distinguishes ganger's own preemptions from the disruptions that it only observes.
 
 Drains, kubelets, the taint manager and other schedulers set DisruptionTarget too, and a `podFailurePolicy`
-reads it. The State shows the newest such condition, whoever has set it. So it is no sign of a decision.
+reads it. The State shows the newest such condition, from any source, so it does not prove a decision.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,7 +18,7 @@ def is_victim(pod: Pod) -> bool:
 
 
 def is_own(reason: str, message: str, schedulers: Sequence[str]) -> bool:
-    """Whether these are the words of a preemption by one of `schedulers`, which begin with its name."""
+    """Whether a condition is from a preemption by one of `schedulers`, whose name begins its message."""
     return reason == PREEMPTED and message.partition(": ")[0] in schedulers
 
 

@@ -1,9 +1,13 @@
-"""Deletes the victims of logged decisions, for as long as their preemptor is nominated.
+"""Deletes the victims of logged preemptions, for as long as their preemptor is nominated.
 
-Nothing is deleted before the nominated Pods have passed a dry run: a gang that a policy refuses cannot use
-the room. Then a victim gets the condition DisruptionTarget, by which a Job can tell a preemption from a
-failure. If the preemptor no longer needs the room, the condition is taken back, which voids a late DELETE.
-A true condition that another has set stays as it is.
+1. The preemptor's nominated Pods must pass a dry run of their binding. Until then nothing is deleted, because
+   a gang that an admission policy refuses could not use the freed capacity.
+2. The victim gets the condition DisruptionTarget, by which a Job can tell a preemption from a failure.
+3. The victim is deleted, with its uid and resourceVersion as preconditions.
+
+If the preemptor no longer needs the capacity, the condition is set to False. That changes the
+resourceVersion, so a DELETE that arrives late fails. A true condition that another controller has set is not
+changed.
 """
 
 from collections.abc import Sequence
@@ -21,7 +25,7 @@ from ganger.live.scheduling.pod_requests import PodRequests
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
 _NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)
 _OWN_CONDITION: Final = "ganger.dev/Preempted"
-"""Voids a late DELETE where DisruptionTarget is another's."""
+"""Set to make a late DELETE fail, if another controller has set DisruptionTarget, which must stay."""
 _SPARED: Final = {
     "status": "False",
     "reason": "PreemptionCanceled",
@@ -30,7 +34,7 @@ _SPARED: Final = {
 
 
 class Evictor:
-    """The actuator of PodEvicted."""
+    """The Actuator that carries out PodEvicted events."""
 
     def __init__(self) -> None:
         self._victims: dict[tuple[str, Deletion | None], _Victim] = {}
@@ -42,6 +46,7 @@ class Evictor:
         if turn_context.is_first:
             self.close()
         state = turn_context.cluster.state
+        # Track exactly the victims whose deletion is logged, but not yet shown by the watch.
         disrupted = map(state.pods.__getitem__, state.evicted)
         pods = {(pod.uid, pod.deletion): pod for pod in disrupted if is_victim(pod)}
         for name in [name for name in self._victims if name not in pods]:
@@ -56,7 +61,8 @@ class Evictor:
         spared = []
         for name, pod in pods.items():
             victim = self._victims[name]
-            # Rules 1 could decide on a disrupted Pod of another scheduler without --preempt-others.
+            # Revision 1 of the rules could choose a disrupted Pod of another scheduler without
+            # --preempt-others. Such a victim is spared.
             if victim.turn(
                 turn_context, can_bind=can_bind.get(victim.preemptor) if state.may_evict(pod) else None
             ):
@@ -70,7 +76,7 @@ class Evictor:
         self._victims, self._dry_runs = {}, {}
 
     def _check_preemptors(self, turn_context: TurnContext) -> dict[str, bool]:
-        """The preemptors that still wait for room, and whether all their nominated Pods can be bound."""
+        """For each preemptor that still waits: whether all its nominated Pods have passed their dry run."""
         state = turn_context.cluster.state
         preemptors = {victim.preemptor for victim in self._victims.values()}
         before, self._dry_runs = self._dry_runs, {}
@@ -85,7 +91,7 @@ class Evictor:
 
 
 class _DryRun:
-    """Of a Pod on its nominated node. It is repeated, with a growing pause, until it passes."""
+    """A dry run of a Pod's binding to its nominated node. It is repeated, with backoff, until it passes."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, entity: str) -> None:
         self._requests = PodRequests(turn_context, pod, entity)
@@ -93,14 +99,16 @@ class _DryRun:
         self._has_passed = False
 
     def turn(self, turn_context: TurnContext) -> bool:
-        if (taken := self._requests.answer(turn_context.now)) is not None:
-            self._has_passed = taken[1].ok
+        if (answered := self._requests.answer(turn_context.now)) is not None:
+            self._has_passed = answered[1].ok
         if not self._has_passed and self._requests.may_ask(turn_context.now):
             self._requests.bind(turn_context, self._node, {}, is_dry=True)
         return self._has_passed
 
 
 class _Victim:
+    """The eviction of one Pod: it is read, marked with DisruptionTarget, and then deleted or spared."""
+
     def __init__(self, turn_context: TurnContext, pod: Pod) -> None:
         decided = decision_about(turn_context.cluster, pod, PodEvicted)
         evicted = None if decided is None else decided.payload
@@ -108,19 +116,19 @@ class _Victim:
             (evicted.preemptor, evicted.message) if isinstance(evicted, PodEvicted) else ("", "")
         )
         self.requests = PodRequests(turn_context, pod, self.preemptor)
-        self.requests.version = ""  # only the server knows whether another has disrupted the Pod before
-        self._is_touched = turn_context.is_first
+        self.requests.version = ""  # read the Pod first: another controller may have disrupted it
+        self._may_have_written = turn_context.is_first
         """Whether a write may have been sent, also by an earlier leader."""
         self._is_marked = self._is_marked_by_others = False
 
     def turn(self, turn_context: TurnContext, *, can_bind: bool | None) -> bool:
         """Take the answer and send the next request. Returns whether the Pod is spared for certain.
 
-        `can_bind` is said of the preemptor; None if that no longer waits.
+        `can_bind` is whether the preemptor has passed its dry runs; None if the Pod is not to be evicted.
         """
         requests, is_needed = self.requests, can_bind is not None
-        if (taken := requests.answer(turn_context.now)) is not None:
-            purpose, answer = taken
+        if (answered := requests.answer(turn_context.now)) is not None:
+            purpose, answer = answered
             if answer.ok:
                 self._is_marked = is_disrupted(answer.body)
                 self._is_marked_by_others = is_disrupted_by_others(
@@ -131,9 +139,11 @@ class _Victim:
                 requests.await_watch(turn_context.now)
             elif answer.ok and purpose == _SPARE:
                 return True
-        if not is_needed and (requests.under_way in (_MARK, _DELETE) or not self._is_touched):
+        # If the eviction is called off before any write, the Pod is spared at once. Otherwise a patch must
+        # first make the earlier requests fail.
+        if not is_needed and (requests.under_way in (_MARK, _DELETE) or not self._may_have_written):
             requests.cancel()
-        if not (is_needed or self._is_touched):
+        if not (is_needed or self._may_have_written):
             return True
         if requests.may_ask(turn_context.now):
             if not requests.version:
@@ -143,7 +153,7 @@ class _Victim:
         return False
 
     def _write(self, turn_context: TurnContext, *, is_needed: bool) -> None:
-        requests, self._is_touched = self.requests, True
+        requests, self._may_have_written = self.requests, True
         if not is_needed:
             kind = _OWN_CONDITION if self._is_marked_by_others else DISRUPTION_TARGET
             requests.void_earlier(turn_context, _SPARE, {"type": kind, **_SPARED})

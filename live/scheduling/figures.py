@@ -15,7 +15,7 @@ class SchedulerFigures:
     cluster: Cluster
     leads: Callable[[], bool] = lambda: False
     obstacle: Callable[[], Obstacle | None] = lambda: None
-    """Why the replica binds nothing, or as a standby could not."""
+    """Why the leader cannot bind Pods, or why a standby could not take over."""
     doubts_bindings: bool = False
     """Whether a binding has failed, and since then neither another binding nor a trial has passed."""
     short_gangs: int = 0
@@ -24,6 +24,6 @@ class SchedulerFigures:
     timers: list[Callable[[GroupAttempted, float], None]] = field(default_factory=list)
 
     def timed(self, attempt: GroupAttempted, seconds: float) -> None:
-        """`attempt` took so long until it was committed."""
+        """Tell the `timers` that `attempt` took `seconds` until it was committed."""
         for timer in self.timers:
             timer(attempt, seconds)

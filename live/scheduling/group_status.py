@@ -1,4 +1,4 @@
-"""What a PodGroup or a CompositePodGroup of Kubernetes' own should say. Source: KEP-4671, KEP-6012."""
+"""The desired status of a built-in PodGroup or CompositePodGroup. Source: KEP-4671, KEP-6012."""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -11,7 +11,7 @@ from ganger.live.scheduling.status_patches import changed_conditions, condition_
 
 
 class WantedOfGroup(NamedTuple):
-    """`scheduled` is the condition PodGroupInitiallyScheduled, or that of a composite."""
+    """`scheduled` is the condition PodGroupInitiallyScheduled or CompositePodGroupInitiallyScheduled."""
 
     kind: str
     key: str
@@ -38,9 +38,10 @@ class WantedOfGroup(NamedTuple):
 
 
 def wanted_of_group(state: State, group: Group) -> WantedOfGroup | None:
-    """None if `group` has nothing to say, or no such object is on the server.
+    """The desired status of `group`; None if there is nothing to write, or it is no object on the server.
 
-    The State calls a group scheduled from the decision on. The server is told when its bindings are done.
+    The State counts a group as scheduled from the decision on. The condition is written only once a quorum is
+    bound.
     """
     if group.foreign or (group.alpha is not None and group.alpha.version == "v1alpha1"):
         return None

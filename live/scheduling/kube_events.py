@@ -1,6 +1,6 @@
 """Writes Kubernetes Events about Pods, with a series for repeats, at a bounded rate.
 
-Events are a courtesy: they are in memory alone, and some are dropped if the API server does not take them.
+Events are best effort: they are only in memory, and some are dropped if the API server does not take them.
 Source: client-go, tools/events.
 """
 
@@ -22,7 +22,7 @@ EVERY_US: Final = SECOND // 50
 BURST: Final = 100
 """With EVERY_US, the rate of kube-scheduler's own client."""
 SERIES_EVERY_US: Final = 60 * SECOND
-"""The second occurrence is written at once. After that, the count is written so often at most."""
+"""The second occurrence is written at once. After that, the count is written at most once in this time."""
 MOST_SERIES: Final = 20_000
 MOST_IN_FLIGHT: Final = 4
 MOST_TRIES: Final = 6
@@ -55,7 +55,7 @@ class _EventSeries:
 
 
 class EventWriter:
-    """Has one Event for each Pod and reason. Another note replaces it, also if it is not written yet."""
+    """Keeps one Event for each Pod and reason. A new note replaces that Event, even if it is unwritten."""
 
     def __init__(self) -> None:
         self.dropped = 0
@@ -90,7 +90,7 @@ class EventWriter:
             self.dropped += 1
 
     def forget(self, uid: str) -> None:
-        """The Pod `uid` is gone. Of its Events that still wait, only one that says why is written."""
+        """The Pod `uid` is gone. Drop its queued Events, except those that say why it was evicted."""
         for reason in self._reasons:
             series = self._series.pop((uid, reason), None)
             if series is not None and (reason not in _WHY_GONE or len(self._waiting) > MOST_SERIES):
@@ -102,11 +102,12 @@ class EventWriter:
             if future.done():
                 del self._in_flight[series]
                 self._answered(series, count, future.result(), now)
+        # A token bucket: each request costs EVERY_US of time, and at most BURST requests are saved up.
         self._spent_until_us = max(self._spent_until_us, now - BURST * EVERY_US)
-        room = min(MOST_IN_FLIGHT - len(self._in_flight), (now - self._spent_until_us) // EVERY_US)
+        allowed = min(MOST_IN_FLIGHT - len(self._in_flight), (now - self._spent_until_us) // EVERY_US)
         due: list[_EventSeries] = []
         for series in self._waiting:
-            if len(due) >= room:
+            if len(due) >= allowed:
                 break
             if series.due_us <= now:
                 due.append(series)
@@ -123,7 +124,7 @@ class EventWriter:
             series.told = 1
         elif answer.code == HTTPStatus.NOT_FOUND and series.told:  # the server keeps Events for an hour
             series.told = 0
-        elif _may_pass(answer) and series.failures + 1 < MOST_TRIES:
+        elif _is_transient(answer) and series.failures + 1 < MOST_TRIES:
             series.due_us = now + pause_after(series.failures)
             series.failures += 1
         else:
@@ -152,5 +153,5 @@ class EventWriter:
         }
 
 
-def _may_pass(answer: ServerAnswer) -> bool:
+def _is_transient(answer: ServerAnswer) -> bool:
     return answer.code in (0, HTTPStatus.TOO_MANY_REQUESTS) or answer.code >= HTTPStatus.INTERNAL_SERVER_ERROR

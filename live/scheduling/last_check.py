@@ -1,4 +1,4 @@
-"""Whether a decision still holds when it is carried out. The API server checks none of this."""
+"""Whether a decision is still valid when it is carried out. The API server checks none of this."""
 
 from collections.abc import Sequence
 from functools import partial
@@ -35,7 +35,7 @@ def node_problem(state: State, pod: Pod) -> str | None:
 
 
 def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
-    """Which group of the assumed `pods` would stay below its minimum; None if none would."""
+    """A sentence on a group of the assumed `pods` that would stay below its minimum; None if none would."""
     leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
     chains = [chain for chain in map(state.root_of, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}

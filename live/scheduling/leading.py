@@ -1,10 +1,11 @@
-"""Which replica leads: the one that has the store's lease.
+"""Leader election: the replica that has the store's lease is the leader.
 
-The lease fences the log, but not the API server. So a leader also stops sending well before another replica
-may take it for dead.
+The lease fences the log, but not the API server. So a leader also stops sending requests well before another
+replica may consider it dead.
 
-A leader that cannot use its lease leaves out its heartbeats. A standby that is fit then takes over, as from
-a dead leader. If there is none, the lease stays where it is, and the next heartbeat makes it good again.
+A leader that cannot do its work stops its heartbeats. A healthy standby then takes over, as from a dead
+leader. If there is no such standby, the leader keeps the lease, and its next heartbeat makes the lease valid
+again.
 """
 
 import logging
@@ -21,7 +22,7 @@ from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S
 
 TRUSTED_S: Final = TTL_S * 2 / 3
-"""How long after the beginning of its last heartbeat a leader may send."""
+"""How long after the beginning of its last heartbeat a leader may send requests."""
 _UNCONFIRMED: Final = Obstacle("store", f"the store has not confirmed the lease for {TRUSTED_S:.0f}s")
 _OFFERED: Final = Obstacle("starting", "this replica has offered its lease to a standby", is_usual=True)
 _ENDED: Final = Obstacle("starting", "the term of this replica ends", is_usual=True)
@@ -30,9 +31,10 @@ log = logging.getLogger("ganger.recorder")
 
 
 class Lead:
-    """The `lease`, which is renewed in the context and released after it.
+    """A context manager that renews `lease` on a thread, and releases it on exit.
 
-    `taken_s` is a time by the clock `steady` before it was taken. `after` is the silent holder before.
+    `taken_s` is a time by the clock `steady` just before the lease was taken. `after` is the previous holder,
+    if that holder had not released the lease.
     """
 
     def __init__(
@@ -112,7 +114,7 @@ class Candidate:
         self._checked_until_s = 0.0
 
     def lead(self, *, is_fit: bool = True) -> Lead | None:
-        """Take the lease if this process `is_fit`, unless a living process has it. Raises StoreError.
+        """Take the lease if this process `is_fit`, unless a running process has it. Raises StoreError.
 
         A standby must know whether it could write. So now and then it locks the stream, as a write does.
         """

@@ -1,7 +1,7 @@
 """Keeps two schedulers with different stores from using one name.
 
 The store's lease cannot see another store. So the leader also holds a Lease of Kubernetes in kube-system,
-which is named after the scheduler. No dates are compared: a Lease that changes is alive.
+which is named after the scheduler. No dates are compared: while a Lease changes, its holder runs.
 """
 
 import logging
@@ -63,6 +63,7 @@ class NameLease:
         self._replaced_until_s = steady() + TRUSTED_S
         """A leader whose lease was lost with the store's last commits may renew the Lease for so long."""
         self._is_unknown = False
+        """Whether the API server forbids or lacks Leases. The replica then acts without the Lease."""
         self._unanswered = Obstacle(
             "name", f"the API server has not confirmed the Lease kube-system/{self._name}", is_usual=True
         )
@@ -76,39 +77,39 @@ class NameLease:
         return self._failure or self._unanswered
 
     def keep(self, config: SchedulerConfigured) -> None:
-        """Go on with taking or renewing the Lease. Each renewal publishes `config`. Raises NameTaken."""
+        """Take the next step to get or renew the Lease. A renewal publishes `config`. Raises NameTaken."""
         if self._asked is not None and self._asked[1].done():
             (method, answer), self._asked = self._asked, None
-            self._read(method, answer.result())
+            self._handle_answer(method, answer.result())
         if self._asked is None and self._steady() >= self._due_s:
             if self._version is None:
                 self._ask(WriteRequest("GET", self._path))
             else:
                 holder = self._lead.lease.holder
-                self._ask(self._holding(self._version, holder, policy_annotation(config, holder)))
+                self._ask(self._set_holder(self._version, holder, policy_annotation(config, holder)))
 
     def release(self) -> None:
-        """Spare the next leader the wait. If that fails, it waits."""
+        """Clear the Lease's holder, so that the next leader need not wait for it to expire."""
         with suppress(TimeoutError):
             if self._asked is not None and self._asked[0] != "GET":
                 answer = self._asked[1].result(_RELEASE_S)
                 self._version = answer.version if answer.ok else self._version
             if self._version is not None:
-                self._requests.send(self._holding(self._version, "")).result(_RELEASE_S)
+                self._requests.send(self._set_holder(self._version, "")).result(_RELEASE_S)
 
     def _ask(self, request: WriteRequest) -> None:
         self._asked_s = self._steady()
         self._asked = request.method, self._requests.send(request._replace(urgent=True, lane=self._path))
 
-    def _read(self, method: str, answer: ServerAnswer) -> None:
+    def _handle_answer(self, method: str, answer: ServerAnswer) -> None:
         self._due_s = self._steady() + (LOOK_S if self._version is None and not self._is_unknown else BEAT_S)
         if answer.ok and method == "GET":
-            self._consider(answer)
+            self._take_or_wait(answer)
         elif answer.ok:
             self._version, self._other, self._failure, self._is_unknown = answer.version, None, None, False
             self._trusted_until_s = self._asked_s + TRUSTED_S
         elif answer.code == HTTPStatus.NOT_FOUND and method == "GET":
-            self._ask(self._holding(None, self._lead.lease.holder))
+            self._ask(self._set_holder(None, self._lead.lease.holder))
         elif answer.code == HTTPStatus.CONFLICT or (answer.code == HTTPStatus.NOT_FOUND and self._version):
             # Another write came first, so the Lease is read again. A webhook may give this answer for ever.
             self._due_s = self._steady() + (LOOK_S if self._version is None else 0)
@@ -124,13 +125,14 @@ class NameLease:
             if answer.is_refusal:
                 self._due_s, self._is_unknown = self._steady() + BEAT_S, False
 
-    def _consider(self, found: ServerAnswer) -> None:
+    def _take_or_wait(self, found: ServerAnswer) -> None:
+        """Take the Lease if it is free or abandoned, or wait. Raises NameTaken if its holder renews it."""
         spec, own = found.body.get("spec") or {}, self._lead.lease.holder
         holder, given = spec.get("holderIdentity"), spec.get("leaseDurationSeconds")
         lasts_s = given if type(given) is int and given > 0 else TTL_S
         beat = number_of_version(found.version or "")
         if holder in (None, "", own, self._lead.after) or self._peers.has_gone(holder, beat, lasts_s):
-            self._ask(self._holding(found.version, own))
+            self._ask(self._set_holder(found.version, own))
         elif (
             self._other is None
             or self._other[0] != holder
@@ -151,11 +153,12 @@ class NameLease:
                 f"kube-system/{self._name}): use its --store and --cluster, or choose another --name"
             )
 
-    def _holding(self, version: str | None, holder: str, policy: str | None = None) -> WriteRequest:
-        """The request which names `holder`, if the Lease still has `version`, or does not exist (None).
+    def _set_holder(self, version: str | None, holder: str, policy: str | None = None) -> WriteRequest:
+        """The request that sets `holder`, if the Lease still has `version`, or does not exist (None).
 
-        Unlike a POST, an apply can be allowed for one name. It is in conflict with that of another manager.
-        A patch without a `policy` removes that of the last holder.
+        A missing Lease is created by server-side apply, because RBAC can allow an apply for one name, but not
+        a POST. The apply conflicts with an apply by another field manager. A patch without a `policy` removes
+        the policy that the last holder has published.
         """
         if version is None:
             return _applying(self._name, holder)

@@ -1,7 +1,7 @@
-"""Finds the holds and the kept room that have begun, and words them for the Pods of their gangs.
+"""Finds the reservations that have begun, and writes the notes of their Events NodesHeld and RoomKept.
 
-Kept room has no event in the log. So each turn looks at all reservations, which is cheap while nothing
-changes. The words name no node and no other job.
+Some reservations have no event in the log. So each turn looks at all reservations, which is cheap while
+nothing changes. The notes name no node and no other job.
 """
 
 from collections.abc import Iterator, Sequence
@@ -25,7 +25,7 @@ class NewReservations:
         self._since_us: dict[tuple[str, Purpose], int] = {}
 
     def notes(self, state: State, now: int) -> Iterator[tuple[Pod, What, str]]:
-        """The Events for those that have begun since the last call."""
+        """The Events for the reservations that have begun since the last call."""
         found = reservations(state, now)
         if found is self._last:
             return
@@ -36,11 +36,11 @@ class NewReservations:
             name = each.entity, each.purpose
             self._since_us[name] = each.since_us
             if name not in lasting and before.get(name) != each.since_us:
-                what, note = _told(state, each)
+                what, note = _event_for(state, each)
                 yield from ((pod, what, note) for pod in _pods_of(state, each.entity))
 
 
-def _told(state: State, reservation: Reservation) -> tuple[What, str]:
+def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
     count = len(reservation.nodes)
     nodes = "1 node" if count == 1 else f"{count} nodes"
     if reservation.purpose is Purpose.LONG_WAIT:

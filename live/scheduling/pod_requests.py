@@ -2,7 +2,7 @@
 
 The lease fences the log, not the API server, so a request can arrive long after its sender was replaced.
 With uid and resourceVersion it can only succeed on the Pod as its sender knew it. Any change of the Pod
-therefore voids all requests that are still on their way.
+therefore causes the requests that are still in flight to fail.
 """
 
 import logging
@@ -21,17 +21,17 @@ LONGEST_PAUSE_US: Final = 10 * SECOND
 WATCH_PATIENCE_US: Final = 30 * SECOND
 """If the watch does not show within this time what the server has answered, the Pod is read again."""
 SERVER_ERRORS: Final = 3
-"""So many answers with 500 are a refusal, if they last. A webhook that cannot be reached gives them."""
+"""This many 500s count as a refusal, if they span ERRORS_LAST_US. An unreachable webhook causes them."""
 CHECK: Final = "check the binding of"
 BIND: Final = "bind"
 ERRORS_LAST_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
-"""A failed dry run frees the room for other gangs. A failed binding leaves its gang short."""
+"""A dry run fails soon, to free capacity for other gangs. A failed binding leaves a partial gang."""
 
 log = logging.getLogger("ganger.scheduler")
 
 
 class PodRequests:
-    """What was asked about `pod`, and what the answers have shown of it."""
+    """The one open request about `pod`, and what the API server's answers have shown of the Pod."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, lane: str) -> None:
         self.key, self.uid = pod.key, pod.uid
@@ -55,7 +55,7 @@ class PodRequests:
 
     @property
     def is_queued(self) -> bool:
-        """Whether a request has not left yet."""
+        """Whether the open request still waits to be sent."""
         return self._asked is not None and not (self._asked[1].running() or self._asked[1].done())
 
     def may_ask(self, now: int) -> bool:
@@ -79,7 +79,7 @@ class PodRequests:
     def bind(
         self, turn_context: TurnContext, node: str, annotations: Mapping[str, str], *, is_dry: bool
     ) -> None:
-        """The purpose is BIND, or CHECK for a dry run, which holds for any resourceVersion."""
+        """The purpose is BIND, or CHECK for a dry run, which is sent without a resourceVersion."""
         metadata = {
             "name": self.key.partition("/")[2],
             "uid": self.uid,
@@ -109,7 +109,7 @@ class PodRequests:
         self.set_condition(turn_context, purpose, {**condition, "message": message})
 
     def answer(self, now: int) -> tuple[str, ServerAnswer] | None:
-        """The purpose and the answer of the last request, once. After a failure, the next one must wait."""
+        """The purpose and the answer of the last request, returned once. A failure starts a backoff."""
         if self._asked is None or not self._asked[1].done():
             return None
         (purpose, future), self._asked = self._asked, None
@@ -133,10 +133,11 @@ class PodRequests:
         return answer.is_refusal or has_lasted
 
     def await_watch(self, now: int) -> None:
+        """Send nothing for WATCH_PATIENCE_US, so that the watch can show the result."""
         self.version, self._not_before = "", now + WATCH_PATIENCE_US
 
     def cancel(self) -> None:
-        """Take the request back, if it has not left yet."""
+        """Cancel the open request, if it has not been sent yet."""
         if self._asked is not None and self._asked[1].cancel():
             self._asked = None
 

@@ -1,4 +1,4 @@
-"""What a pending Pod should say: its condition PodScheduled, and its nominated node."""
+"""The desired status of a pending Pod: its condition PodScheduled, and its nominated node."""
 
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -16,7 +16,7 @@ from ganger.live.scheduling.status_patches import changed_conditions
 
 
 class WantedOfPod(NamedTuple):
-    """`condition` is None if the Pod has not been tried: then the one on the server stays."""
+    """`condition` is None if the Pod has not been tried. The condition on the API server then stays."""
 
     key: str
     uid: str
@@ -28,7 +28,7 @@ class WantedOfPod(NamedTuple):
         return (pod_path(self.key),)
 
     def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        if found["spec"].get("nodeName"):  # the watch has not shown that yet
+        if found["spec"].get("nodeName"):  # it is bound, but the watch has not shown that yet
             return {}
         status: dict[str, Any] = {}
         wanted = {} if self.condition is None else {POD_SCHEDULED: self.condition}
@@ -40,16 +40,17 @@ class WantedOfPod(NamedTuple):
 
 
 def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str = "") -> WantedOfPod | None:
-    """None if `pod` has nothing to say. `short` is the sentence for a gang that is bound in part,
-    and `held` that for a refusal beside held room.
+    """The desired status of `pod`; None if there is nothing to write.
 
-    The API server itself writes the condition of a Pod with scheduling gates.
+    `short` is the sentence for a gang that is partly bound. `held` is the sentence for a Pod that is
+    unschedulable while nodes are reserved for another job. The API server itself writes the condition of a
+    Pod with scheduling gates.
     """
     if pod.spec.gates or pod.deletion is not None:
         return None
     condition = pod.condition
     if entity.hold is not None:
-        condition = Condition("False", UNSCHEDULABLE, _why_held(state, entity), entity.timestamp)
+        condition = Condition("False", UNSCHEDULABLE, _why_gated(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
     elif condition.reason == UNSCHEDULABLE and (more := f"{_domains_of(state, pod)} {held}".strip()):
@@ -60,12 +61,12 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str
 
 
 def _domains_of(state: State, pod: Pod) -> str:
-    """The texts of Kubernetes do not name the label of a topology constraint."""
+    """Sentences that name the labels of the gang's topology constraints, which Kubernetes' texts omit."""
     groups = () if pod.group is None else state.root_of(pod.group).groups
     keys = list(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
-    said = [f"The gang requires nodes with one value of the label {' and '.join(keys)}."] if keys else []
-    said += [f"No node has the label {key}." for key in keys if _is_unknown(state, key)]
-    return " ".join(filter(None, (*said, ignored_topology(state, pod))))
+    sentences = [f"The gang requires nodes with one value of the label {' and '.join(keys)}."] if keys else []
+    sentences += [f"No node has the label {key}." for key in keys if _is_unknown(state, key)]
+    return " ".join(filter(None, (*sentences, ignored_topology(state, pod))))
 
 
 def ignored_topology(state: State, pod: Pod) -> str:
@@ -82,7 +83,7 @@ def _is_unknown(state: State, label: str) -> bool:
     return not state.nodes.for_cycle().columns.domains(label)
 
 
-def _why_held(state: State, entity: Entity) -> str:
+def _why_gated(state: State, entity: Entity) -> str:
     assert entity.hold is not None
     group = None if entity.is_pod else state.group_of(entity.name)
     if group is None or entity.hold.lane is Lane.INCOMPLETE:

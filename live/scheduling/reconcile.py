@@ -1,8 +1,9 @@
-"""Where what the observer says meets what ganger has decided.
+"""Reconciles the facts that the observer reads from the API server with ganger's own decisions.
 
-The observer knows the API server alone, and the State is ahead of that: it has Pods on nodes that are only
-assumed. Only the watch completes a binding. And what ganger has written to the cluster comes back as news,
-although the log has it already, or something newer.
+The State is ahead of the API server: it has assumed Pods on nodes before they are bound. So when the watch
+shows such a Pod on a node, that completes its binding, or fails it if the node is another. The watch also
+returns the statuses that ganger has written. These echoes are dropped, because the log already has the same
+information, or newer information.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -29,33 +30,33 @@ class _ScheduledPod(msgspec.Struct):
 
 
 class Reconciling:
-    """One batch, which follows `state`. Call it with what the observer says, in order."""
+    """Reconciles one batch, which will follow `state`. Call it with the observed facts, in order."""
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._names = () if state.observed is None else state.observed.schedules
-        self._settled: set[str] = set()
+        self._scheduler_names = () if state.observed is None else state.observed.schedules
+        self._bound_or_deleted: set[str] = set()
         """Pods that this batch has bound or deleted."""
         self._added: dict[str, bool] = {}
         """The Pods that this batch has added, and whether they are ganger's."""
-        self._joined: set[str | None] = set()
-        """The groups of those that are."""
+        self._joined_groups: set[str | None] = set()
+        """The PodGroups to which this batch has added Pods that ganger schedules."""
 
-    def __call__(self, said: Iterable[ev.Payload]) -> Iterator[ev.Payload]:
-        for fact in said:
+    def __call__(self, observed: Iterable[ev.Payload]) -> Iterator[ev.Payload]:
+        for fact in observed:
             match fact:
                 case ev.PodAdded():
                     scheduler = msgspec.json.decode(fact.object, type=_ScheduledPod).spec.scheduler_name
-                    self._added[fact.key] = scheduler in self._names
+                    self._added[fact.key] = scheduler in self._scheduler_names
                     if self._added[fact.key]:
-                        self._joined.add(fact.group)
+                        self._joined_groups.add(fact.group)
                 case ev.PodDeleted():
-                    self._settled.add(fact.key)
+                    self._bound_or_deleted.add(fact.key)
                 case ev.PodPlaced() if self._is_assumed(fact.pod):
-                    yield from self._bound(fact.pod, fact.node)
+                    yield from self._binding_outcome(fact.pod, fact.node)
                     continue
                 case ev.PodUpdated() if fact.node is not None and self._is_assumed(fact.key):
-                    yield from self._bound(fact.key, fact.node)
+                    yield from self._binding_outcome(fact.key, fact.node)
                 case ev.PodNominated() if self._is_ours(fact.pod):
                     continue
                 case ev.VerdictObserved() if self._is_echo(fact):
@@ -63,12 +64,12 @@ class Reconciling:
             yield fact
 
     def _is_assumed(self, key: str) -> bool:
-        return key in self._state.assumed and key not in self._settled
+        return key in self._state.assumed and key not in self._bound_or_deleted
 
-    def _bound(self, key: str, node: str) -> Iterator[ev.Payload]:
-        """The API server has the assumed Pod `key` on `node`."""
+    def _binding_outcome(self, key: str, node: str) -> Iterator[ev.Payload]:
+        """The facts for the assumed Pod `key`, which the API server shows as bound to `node`."""
         pod = self._state.pods[key]
-        self._settled.add(key)
+        self._bound_or_deleted.add(key)
         if node == pod.node:
             yield ev.BindingCompleted(pod=key, uid=pod.uid, group=pod.group, node=node)
             return
@@ -80,15 +81,19 @@ class Reconciling:
         if key in self._added:
             return self._added[key]
         pod = self._state.pods.get(key)
-        return pod is not None and pod.spec.scheduler in self._names
+        return pod is not None and pod.spec.scheduler in self._scheduler_names
 
     def _is_echo(self, verdict: ev.VerdictObserved) -> bool:
-        """Others disrupt Pods too, and a queue still says whether it admits a gang."""
+        """Whether `verdict` only repeats a condition that ganger writes itself.
+
+        Other controllers set DisruptionTarget too, so it is an echo only if the State has the same status and
+        reason. Admission by a queue, such as Kueue, is never an echo.
+        """
         state, (kind, _, key) = self._state, verdict.subject.partition("/")
         if verdict.condition == DISRUPTION_TARGET:
             found = state.pods.get(key) if kind == POD.name else state.group_of(verdict.subject)
-            told = None if found is None or found.uid != verdict.uid else found.disruption
-            return told is not None and (told.status, told.reason) == (verdict.status, verdict.reason)
+            known = None if found is None or found.uid != verdict.uid else found.disruption
+            return known is not None and (known.status, known.reason) == (verdict.status, verdict.reason)
         if verdict.condition == ADMITTED:
             return False
         if kind == POD.name:
@@ -98,7 +103,7 @@ class Reconciling:
     def _is_our_group(self, key: str) -> bool:
         members = self._state.members_of(key)
         first = next(iter(members.pending or members.bound), None)
-        return key in self._joined or (first is not None and self._is_ours(first))
+        return key in self._joined_groups or (first is not None and self._is_ours(first))
 
 
 class _VersionedName(msgspec.Struct, rename="camel"):
@@ -118,11 +123,11 @@ class ResourceVersions:
         self._versions: dict[str, dict[str, str]] = {}
 
     def of(self, kind: str, key: str) -> str:
-        """Empty if this term has not seen such an object of Kubernetes' own."""
+        """The resourceVersion; empty if the object is gone, unseen in this term, or of no built-in kind."""
         return self._versions.get(kind, {}).get(key, "")
 
     def note(self, arrivals: Sequence[Arrival]) -> None:
-        """Follow `arrivals`. Events are left out, and so are other systems' kinds of the same names."""
+        """Update from `arrivals`. Skips Events, and custom kinds that share a built-in kind's name."""
         for arrival in arrivals:
             if (arrival.scope.api_group, arrival.scope.kind) not in OWN:
                 continue
@@ -140,7 +145,7 @@ class ResourceVersions:
 
 
 def _version_in(seen: Observation) -> tuple[str, str]:
-    """Key and resourceVersion. The observer tells of an object that cannot be read."""
+    """The object's key and resourceVersion; both empty if it is unreadable, which the observer reports."""
     try:
         metadata = read_as(seen.object, _VersionedObject).metadata
     except UNREADABLE:

@@ -1,7 +1,7 @@
-"""The requests by which a scheduler acts on a cluster. They are sent outside its loop, and each only once.
+"""The requests by which a scheduler acts on a cluster. They are sent on threads outside its loop.
 
-Who asks decides whether to ask again: without an answer, a request may or may not have been carried out.
-If the server says to wait, the whole lane of the request waits. Source: client-go, rest/with_retry.go.
+The caller decides whether to retry, because a request without an answer may or may not have been carried out.
+After a `Retry-After`, all requests in the same lane wait. Source: client-go, rest/with_retry.go.
 """
 
 import os
@@ -35,13 +35,13 @@ JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 STRATEGIC_PATCH: Final = "application/strategic-merge-patch+json"
 
-_PASSING: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
+_TRANSIENT: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 class WriteRequest(NamedTuple):
     """`path` has its query. `body` is sent as JSON; a PATCH is a strategic one unless `content_type` is set.
 
-    `urgent` requests go before all others. Among equals, the `lane`s take turns, and each keeps its order.
+    `urgent` requests go before all others. Otherwise the `lane`s take turns, and each keeps its order.
     """
 
     method: Literal["GET", "POST", "PATCH", "DELETE"]
@@ -64,10 +64,10 @@ class ServerAnswer(NamedTuple):
 
     @property
     def is_refusal(self) -> bool:
-        """Whether the request was not carried out for certain, and would fail again as it is."""
+        """Whether the request was certainly not carried out, and would fail again unchanged."""
         return (
             HTTPStatus.BAD_REQUEST <= self.code < HTTPStatus.INTERNAL_SERVER_ERROR
-            and self.code not in _PASSING
+            and self.code not in _TRANSIENT
         )
 
     @property
@@ -82,10 +82,10 @@ class ServerAnswer(NamedTuple):
 
 
 class Requests(Protocol):
-    """The way to the API server."""
+    """Sends requests to the API server."""
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
-        """Never waits. Cancelling the future succeeds for as long as the request has not left."""
+        """Never waits. Cancelling the future succeeds for as long as the request has not been sent."""
 
 
 def pod_path(key: str) -> str:
@@ -128,14 +128,14 @@ class RequestPool:
         self._changed = Condition()
         self._urgent: OrderedDict[str, deque[_Queued]] = OrderedDict()
         self._others: OrderedDict[str, deque[_Queued]] = OrderedDict()
-        self._held_until_s: dict[str, float] = {}
-        """By lane."""
+        self._paused_until_s: dict[str, float] = {}
+        """By lane: when its `Retry-After` ends, by the monotonic clock."""
         self._is_closed = False
         self._unanswered: set[Future[ServerAnswer]] = set()
         self._threads: list[Thread] = []
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
-        """Never waits. Cancelling the future succeeds for as long as the request has not left."""
+        """Never waits. Cancelling the future succeeds for as long as the request has not been sent."""
         future: Future[ServerAnswer] = Future()
         with self._changed:
             if self._is_closed:
@@ -153,7 +153,7 @@ class RequestPool:
         return future
 
     def settle(self, timeout_s: float) -> bool:
-        """Send none of the requests that wait, and wait for those in flight; whether all have ended."""
+        """Drop the queued requests, and wait for the requests in flight. Returns whether all have ended."""
         with self._changed:
             for lanes in (self._urgent, self._others):
                 while lanes:
@@ -163,7 +163,7 @@ class RequestPool:
         return not wait(self._unanswered.copy(), timeout_s).not_done
 
     def close(self) -> None:
-        """Send nothing more. What waits or is under way gets no answer."""
+        """Send nothing more. Queued requests and requests in flight end without an answer."""
         with self._changed:
             self._is_closed = True
             self._changed.notify_all()
@@ -188,24 +188,25 @@ class RequestPool:
         transport.close()
 
     def _next(self) -> _Queued | None:
+        """Wait for the next request of a lane that is not paused; None when the pool is closed and empty."""
         with self._changed:
             while True:
                 now = time.monotonic()
-                held = self._held_until_s = {
-                    name: until for name, until in self._held_until_s.items() if until > now
+                paused = self._paused_until_s = {
+                    name: until for name, until in self._paused_until_s.items() if until > now
                 }
                 for lanes in (self._urgent, self._others):
                     for name in lanes:
-                        if name not in held or self._is_closed:
+                        if name not in paused or self._is_closed:
                             return _take_turn(lanes, name)
                 if self._is_closed:
                     return None
-                self._changed.wait(min(held.values()) - now if held else None)
+                self._changed.wait(min(paused.values()) - now if paused else None)
 
-    def _hold(self, lane: str, seconds: float) -> None:
+    def _pause_lane(self, lane: str, seconds: float) -> None:
         with self._changed:
             until = time.monotonic() + min(seconds, LONGEST_WAIT_S)
-            self._held_until_s[lane] = max(until, self._held_until_s.get(lane, 0))
+            self._paused_until_s[lane] = max(until, self._paused_until_s.get(lane, 0))
             self._changed.notify_all()  # idle threads learn when to wake
 
     def _answer(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
@@ -231,7 +232,7 @@ class RequestPool:
         patience_s = self._access.request_timeout_s or PATIENCE_S
         response = transport.request(request.method, request.path, headers, document, patience_s=patience_s)
         if seconds := seconds_to_wait(response):
-            self._hold(request.lane, seconds)
+            self._pause_lane(request.lane, seconds)
         body = body_of(response)
         try:
             return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
@@ -240,7 +241,7 @@ class RequestPool:
 
 
 def _take_turn(lanes: OrderedDict[str, deque[_Queued]], name: str) -> _Queued:
-    """The first request of a lane, which then goes behind the others."""
+    """Take the first request of the lane `name`, and move that lane behind the other lanes."""
     lane = lanes.pop(name)
     queued = lane.popleft()
     if lane:

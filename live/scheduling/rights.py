@@ -1,4 +1,4 @@
-"""What a scheduler must be allowed. It asks at its start, so as not to fail in the middle of a gang."""
+"""The RBAC permissions that a scheduler needs. It checks them at its start, before any gang."""
 
 import logging
 from http import HTTPStatus
@@ -35,7 +35,7 @@ _WRITES: Final = (
     NeededRight("create", "events", "events.k8s.io"),
     NeededRight("patch", "events", "events.k8s.io"),
 )
-"""What each gang can need. A claim that may not be written refuses only its own Pod."""
+"""The permissions that any gang can need. A claim that may not be written affects only its own gang."""
 
 
 class _Permission(msgspec.Struct):
@@ -68,7 +68,7 @@ def _is_allowed(client: ApiClient, right: NeededRight) -> bool:
 
 
 def review_of(right: NeededRight) -> dict[str, object]:
-    """The question whether its sender has `right`."""
+    """The SelfSubjectAccessReview that asks whether its sender has `right`."""
     resource, _, part = right.resource.partition("/")
     asked = {"verb": right.verb, "group": right.group, "resource": resource, "subresource": part}
     return {

@@ -1,4 +1,4 @@
-"""A replica of the scheduler: it waits for the lead, and then serves a term."""
+"""A replica of the scheduler: it waits as a standby until it is the leader, and then schedules."""
 
 import logging
 import time
@@ -36,11 +36,11 @@ log = logging.getLogger("ganger.recorder")
 
 
 class Replica:
-    """Schedules the cluster that `client` asks whenever it leads, and waits in between.
+    """Schedules the cluster of `client` while this replica is the leader, and is a standby otherwise.
 
-    Raises a GangerError if a right is missing, or the log is not of that cluster.
-    `config` is applied when it first leads, unless that of the log has changed by then.
-    `because` gives the cause for the Events of a refused gang. `steady` is a clock in seconds.
+    Raises a GangerError if an RBAC permission is missing, or if the log records another cluster. `config` is
+    applied when the replica first leads, unless the configuration in the log has changed by then. `because`
+    gives the cause for the Events of an unschedulable gang. `steady` is a monotonic clock in seconds.
     """
 
     def __init__(
@@ -88,18 +88,18 @@ class Replica:
                     continue  # it was logged when it was found
                 except ClockWrong as error:
                     self.progress.obstacle = obstacle_of(error)
-                except ClusterError as error:  # a term begins with questions to the API server
+                except ClusterError as error:  # a term begins with requests to the API server
                     self.progress.obstacle = Obstacle("cluster", str(error))
                     self._stopped.wait(TRY_EVERY_S)
 
     def stop(self) -> None:
-        """Have `run` release the lease and return. For any thread."""
+        """Make `run` release the lease and return. Any thread may call this."""
         self._stopped.set()
         if (recorder := self._recorder) is not None:
             recorder.stop()
 
     def _wait_for_lead(self) -> Lead | None:
-        """None after `stop`. Meanwhile the State follows the log, so that a takeover is quick."""
+        """Wait for the lease; None after `stop`. The State follows the log, so that a takeover is quick."""
         self._watchdog.lead = None
         while not self._stopped.is_set():
             try:
@@ -119,7 +119,7 @@ class Replica:
         return None
 
     def _follow_log(self) -> None:
-        """Fold what is new. If the store went back, begin as a new process would, with the configuration."""
+        """Fold new events. If the store went back, start over like a new process, and configure again."""
         cluster = self._cluster
         if cluster.log.seen.loss is not None:
             cluster.start_over()
@@ -128,8 +128,8 @@ class Replica:
             cluster.lost_head = None  # another replica leads, and its watches continue this log
 
     @contextmanager
-    def _settling(self, requests: RequestPool) -> Iterator[None]:
-        """If the store went back, wait for the requests in flight: the next list must have their results."""
+    def _draining_if_store_goes_back(self, requests: RequestPool) -> Iterator[None]:
+        """If the store went back, wait for the requests in flight: the next list must show their effect."""
         try:
             yield
         except GangerError as error:
@@ -141,17 +141,18 @@ class Replica:
             raise StoreWentBack(self._cluster.log.seen.loss) from error
 
     def _serve_term(self, lead: Lead) -> None:
+        """Record and schedule as the leader, until `stop` or an error. The store's lease is released last."""
         self.progress.obstacle, self._watchdog.lead = STARTING, lead
         lead.is_useless = lambda: not self._watchdog.is_fit()
         with ExitStack() as stack:
             stack.enter_context(lead)
-            client = stack.enter_context(closing(self._client.another()))  # a recorder aborts it in the end
+            client = stack.enter_context(closing(self._client.another()))  # the recorder aborts this client
             requests = stack.enter_context(
                 closing(RequestPool(client.access, leads=lead.holds, wake=self._wake))
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)
-            stack.enter_context(self._settling(requests))
+            stack.enter_context(self._draining_if_store_goes_back(requests))
             term = Term(
                 self._cluster, self._role, lead, requests, name, self._reporter, configuring=self._configuring
             )
@@ -172,6 +173,7 @@ class Replica:
                 self._recorder.run()
 
     def _trials(self) -> list[Trial]:
+        """The probes for the watchdog's next round. A standby also probes reading and the name's Lease."""
         found = self._watchdog.obstacle()
         if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
             return [MAY_BIND, *MAY_READ, lease_trial(self._role.name, self._name)]

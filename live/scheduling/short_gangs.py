@@ -1,7 +1,7 @@
 """Finds the gangs that are short: some members are bound, but fewer than the minimum.
 
-If no member is pending, those that have succeeded count. A gang is not judged while members are being bound
-or deleted, or while room is kept for the Pods that follow a leader.
+If no member is pending, members that have succeeded count too. A gang is not evaluated while members are
+being bound or deleted, or while capacity is reserved for the Pods that follow a leader.
 """
 
 from collections import Counter
@@ -16,11 +16,11 @@ from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
 
 LOOK_AFTER_US: Final = SECOND
-"""Changes are collected for so long, since counting the Pods that have succeeded looks at all Pods."""
+"""Changes are collected for this long, since counting the Pods that have succeeded looks at all Pods."""
 
 
 class ShortGangs:
-    """`sentences` has one for each short gang, by the subject of its root."""
+    """`sentences` has a message for each short gang, by the subject of its root group."""
 
     def __init__(self) -> None:
         self.sentences: dict[str, str] = {}
@@ -28,7 +28,7 @@ class ShortGangs:
         self._due_us = 0
 
     def suspect(self, state: State, group: str, now: int) -> None:
-        """The PodGroup `group`, or one of its members, has changed."""
+        """Plan a check of the gang of the PodGroup `group`, since the group or a member has changed."""
         if not self._suspects:
             self._due_us = now + LOOK_AFTER_US
         self._suspects[state.forest.entity_name(group)] = None
@@ -41,10 +41,12 @@ class ShortGangs:
         succeeded = cache(
             lambda: Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
         )
-        led = {each.entity for each in reservations(state, now) if each.purpose is Purpose.FOLLOWERS}
+        awaiting_followers = {
+            each.entity for each in reservations(state, now) if each.purpose is Purpose.FOLLOWERS
+        }
         changed = []
         for name in names:
-            if name in led:  # that can end by time alone
+            if name in awaiting_followers:  # the reservation can expire without an event, so check again
                 self._suspects[name], self._due_us = None, now + LOOK_AFTER_US
                 continue
             root, sentence = state.group_of(name), ""

@@ -2,7 +2,7 @@
 
 The log has no echo of what ganger writes, so only the server knows whether a status differs. Each patch has
 the uid and the resourceVersion of what was compared. So it cannot reach an object that has changed since,
-such as a Pod that was bound, or another one with the same name.
+such as a Pod that was bound, or a new object with the same name.
 """
 
 import logging
@@ -25,7 +25,7 @@ log = logging.getLogger("ganger.recorder")
 
 
 class WantedStatus(Protocol):
-    """What the status of one object should say. Equal values say the same."""
+    """The desired status of one object. Equal values stand for the same status."""
 
     @property
     def uid(self) -> str: ...
@@ -100,6 +100,7 @@ class StatusPatches:
     def _answered(
         self, key: str, write: _StatusWrite, answer: ServerAnswer, requests: Requests, now: int
     ) -> None:
+        """Take the next step of `write`: try the next API version, retry, compare again, or patch."""
         sent, was_patch = write.wanted, write.is_patch
         write.wanted, write.is_patch = self._wanted[key], False
         if answer.code == HTTPStatus.NOT_FOUND:
@@ -132,12 +133,12 @@ class StatusPatches:
 
 
 def pause_after(failures: int) -> int:
-    """Microseconds until a request is sent again that has failed so often before."""
+    """The backoff, in microseconds, for a request that has already failed `failures` times before."""
     return min(FIRST_PAUSE_US << min(failures, 16), LONGEST_PAUSE_US)
 
 
 def changed_conditions(found: Mapping[str, Any], wanted: Mapping[str, Condition]) -> list[dict[str, Any]]:
-    """Those of the conditions `wanted`, by type, that the object `found` lacks.
+    """The conditions of `wanted`, which is by type, that the object `found` lacks or has with other values.
 
     As in kube-scheduler, lastTransitionTime changes only with the status.
     """

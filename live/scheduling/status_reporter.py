@@ -1,7 +1,8 @@
-"""The actuator that tells the cluster what the log has: conditions, nominated nodes and Events.
+"""Reports the decisions of the log to the cluster, as conditions, nominated nodes and Kubernetes Events.
 
-Conditions follow from the State, so a new leader writes what the last one left out. Events follow from the
-events of the log. A Pod that is assumed belongs to the binder: nothing is written to it.
+Conditions are computed from the State, so a new leader writes the conditions that the last leader left out.
+Kubernetes Events mostly follow from new events of the log. The status of an assumed Pod is left to the
+binder.
 """
 
 import logging
@@ -35,60 +36,64 @@ from ganger.worker.cluster import Cluster
 SHORT: Final = What("GangShort", "Warning", "Binding")
 IGNORED: Final = What("TopologyIgnored", "Warning", "Scheduling")
 SETTLE_US: Final = 2 * SECOND
-"""How long a gang is held before its Pods say so. Mostly, the missing members are just being created."""
+"""How long a gang is gated before its Pods report it. Mostly, the missing members are just being created."""
 REMIND_EVERY_US: Final = 30 * 60 * SECOND
-"""A refused gang is not tried without a change, but the API server drops its Events after an hour."""
+"""How often FailedScheduling is repeated without a new attempt. The API server drops Events after an hour."""
 EXPLAINING_SHARE: Final = 10
-"""Finding causes takes at most one part in so many of the loop's time."""
+"""After a search for a cause, the next search waits, so that searches get about 1/10 of the loop's time."""
 
 Because: TypeAlias = Callable[[Cluster, str, int], str]
-"""Why a subject waits at a time in microseconds, for a reader of its namespace; empty if that is unknown."""
+"""Why an entity waits, given its name and a time in microseconds, for its namespace; empty if unknown."""
 
 log = logging.getLogger("ganger.recorder")
 
 
 class StatusReporter:
-    """A Actuator. It never returns a fact."""
+    """The Actuator that writes statuses and Kubernetes Events. It never returns facts for the log."""
 
     def __init__(self, figures: SchedulerFigures, because: Because | None) -> None:
         self.figures, self._because = figures, because
         self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
         self._events = EventWriter()
-        self._short, self._reserved = ShortGangs(), NewReservations()
+        self._short_gangs, self._new_reservations = ShortGangs(), NewReservations()
         self._seen: dict[str, object] = {}
-        """What each entity was like when it was last looked at."""
+        """By entity: the values that decide its Pods' status, as they were at the last check."""
         self._due_us: dict[str, int] = {}
         """When the Pods of each changed entity get their status."""
         self._refused: dict[str, None] = {}
-        """Entities whose Pods wait for their Event."""
+        """The unschedulable entities whose Pods have yet to get their FailedScheduling Event."""
         self._causes: dict[str, tuple[bytes, str]] = {}
-        """The digest of the findings of each refused entity, and their cause."""
+        """By unschedulable entity: the digest of its findings, and the cause that was found for them."""
         self._explains_from_s = 0.0
-        self._reminds_us = 0
+        self._next_reminder_us = 0
 
     def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
         state, now = turn_context.cluster.state, turn_context.now
-        groups = self._begin(state) if turn_context.is_first else {}
+        # 1. Turn new log events into Kubernetes Events, and update the groups that they concern.
+        groups = self._reset(state) if turn_context.is_first else {}
         for event in turn_context.events:
-            groups.update(dict.fromkeys(self._note(state, event.payload, now)))
-        self._tell_groups(state, groups, now)
-        if reminds := turn_context.is_first or now >= self._reminds_us:
-            self._reminds_us = now + REMIND_EVERY_US
+            groups.update(dict.fromkeys(self._handle_event(state, event.payload, now)))
+        self._report_groups(state, groups, now)
+        # 2. Find the entities whose status may have changed. A reminder treats all entities as changed.
+        if is_reminder_due := turn_context.is_first or now >= self._next_reminder_us:
+            self._next_reminder_us = now + REMIND_EVERY_US
             self._seen = dict.fromkeys(self._seen)
             self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
-        if turn_context.events or reminds:
+        if turn_context.events or is_reminder_due:
             self._find_changes(state, now)
-        for name in self._short.changes(state, now):
-            self._tell_short(state, name, now)
+        for name in self._short_gangs.changes(state, now):
+            self._report_short_gang(state, name, now)
+        # 3. Queue the Pod statuses that are due, and the Events about refusals and new reservations.
         for name in [name for name, due_us in self._due_us.items() if due_us <= now]:
             del self._due_us[name]
-            self._tell_pods(state, state.queue.entities[name], now)
-        self._tell_refusals(turn_context)
-        for pod, what, note in self._reserved.notes(state, now):
+            self._report_pods(state, state.queue.entities[name], now)
+        self._report_refusals(turn_context)
+        for pod, what, note in self._new_reservations.notes(state, now):
             self._events.add(pod, what, note, now)
+        # 4. Read the API server's answers, and send the next queued writes.
         for writer in (self._pods, self._groups, self._events):
             writer.advance(turn_context.requests, now)
-        self.figures.short_gangs = len(self._short.sentences)
+        self.figures.short_gangs = len(self._short_gangs.sentences)
         self.figures.status_failures = self._pods.failures + self._groups.failures
         self.figures.dropped_events = self._events.dropped
         return ()
@@ -97,15 +102,15 @@ class StatusReporter:
         self._pods.clear()
         self._groups.clear()
 
-    def _begin(self, state: State) -> dict[str, None]:
-        """Another replica may have written meanwhile. Returns the keys of all PodGroups."""
+    def _reset(self, state: State) -> dict[str, None]:
+        """Forget what was reported, since another replica may have led. Returns the keys of all PodGroups."""
         self.close()
         self._seen, self._due_us, self._refused, self._causes = {}, {}, {}, {}
-        self._short = ShortGangs()
+        self._short_gangs = ShortGangs()
         return dict.fromkeys(state.groups)
 
-    def _note(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
-        """Add the Event for `payload`. Returns the keys of the PodGroups that it concerns."""
+    def _handle_event(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
+        """Queue the Event for `payload`, and drop outdated patches. Returns the PodGroups concerned."""
         match payload:
             case ev.GroupAttempted(entity=name):
                 if payload.outcome != "scheduled":
@@ -150,11 +155,11 @@ class StatusReporter:
             case _:
                 pass
 
-    def _tell_groups(self, state: State, keys: Iterable[str], now: int) -> None:
-        """Look at the PodGroups `keys`, and at the composites above them."""
+    def _report_groups(self, state: State, keys: Iterable[str], now: int) -> None:
+        """Queue the status of the PodGroups `keys`, and of the CompositePodGroups above them."""
         groups: dict[str, Group] = {}
         for key in keys:
-            self._short.suspect(state, key, now)
+            self._short_gangs.suspect(state, key, now)
             members = state.members_of(key)
             if members.pending or any(_is_ours(state, state.pods[pod]) for pod in members.bound):
                 groups |= {group.subject: group for group in state.root_of(key).groups}
@@ -163,33 +168,33 @@ class StatusReporter:
                 self._groups.want(subject, wanted)
 
     def _find_changes(self, state: State, now: int) -> None:
-        entities, is_any_held = state.queue.entities, bool(reservations(state, now))
+        """Plan a status update for each entity that has changed, and forget those that left the queue."""
+        entities, has_reservations = state.queue.entities, bool(reservations(state, now))
         for name in (self._seen.keys() | self._refused.keys()) - entities.keys():
             for by_entity in (self._seen, self._due_us, self._refused, self._causes):
                 by_entity.pop(name, None)
         for name, entity in entities.items():
-            # A hold can begin or end without a new attempt, and the condition must follow it.
-            is_beside_held_room = is_any_held and bool(
-                reservations_blocking(state, name, entity.priority, now)
-            )
-            seen = entity.changed, entity.last_attempt, entity.errors, entity.hold, is_beside_held_room
+            # A reservation can begin or end without a new attempt, and the condition must follow it.
+            is_blocked = has_reservations and bool(reservations_blocking(state, name, entity.priority, now))
+            seen = entity.changed, entity.last_attempt, entity.errors, entity.hold, is_blocked
             if self._seen.get(name) != seen:
                 self._seen[name] = seen
                 self._due_us[name] = now if entity.hold is None else self._due_us.get(name, now + SETTLE_US)
 
-    def _tell_short(self, state: State, name: str, now: int) -> None:
-        """The gang `name` has become short, or is not short any more."""
+    def _report_short_gang(self, state: State, name: str, now: int) -> None:
+        """Report that the gang `name` has fewer bound members than its minimum, or that this has ended."""
         if name in state.queue.entities:
             self._due_us[name] = now
-        if sentence := self._short.sentences.get(name):
+        if sentence := self._short_gangs.sentences.get(name):
             log.warning("%s: %s", name, sentence)
             kind, _, key = name.partition("/")
             for pod in state.bound_below(kind, key):
                 if _is_ours(state, pod):
                     self._events.add(pod, SHORT, sentence, now)
 
-    def _tell_pods(self, state: State, entity: Entity, now: int) -> None:
-        short = self._short.sentences.get(entity.name, "")
+    def _report_pods(self, state: State, entity: Entity, now: int) -> None:
+        """Queue the status of the pending Pods of `entity`. If it is gated, they also get an Event."""
+        short = self._short_gangs.sentences.get(entity.name, "")
         held = HELD_ROOM_MESSAGE if reservations_blocking(state, entity.name, entity.priority, now) else ""
         for pod in state.pending_of(entity):
             wanted = wanted_of(state, entity, pod, short, held)
@@ -198,12 +203,13 @@ class StatusReporter:
                 if entity.hold is not None and wanted.condition is not None:
                     self._events.add(pod, FAILED, wanted.condition.message, now)
 
-    def _tell_refusals(self, turn_context: TurnContext) -> None:
+    def _report_refusals(self, turn_context: TurnContext) -> None:
+        """Queue FailedScheduling, with the cause, for the Pods that the last attempt could not place."""
         state = turn_context.cluster.state
         for name in list(self._refused):
             entity = state.queue.entities[name]
             cause = "" if entity.hold is not None else self._cause_of(turn_context, entity)
-            if cause is None:
+            if cause is None:  # the entity waits for a later turn
                 continue
             del self._refused[name]
             for pod in state.pending_of(entity) if entity.hold is None else ():
@@ -230,7 +236,7 @@ class StatusReporter:
 
 
 def with_cause(message: str, cause: str) -> str:
-    """The note of an Event. If both do not fit, each gets at least half of it."""
+    """The note of an Event: `message`, then `cause`. If they are too long, each may use half of the note."""
     if not cause:
         return message
     message = message.removesuffix(".") + "."

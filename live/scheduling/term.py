@@ -1,4 +1,4 @@
-"""Decides in the recorder's turn, and gives the actuators theirs."""
+"""One term of a leader: in each turn of the recorder's loop, it makes decisions and runs the actuators."""
 
 import math
 from collections.abc import Callable, Sequence
@@ -40,7 +40,7 @@ def actuators(reporter: StatusReporter) -> list[Actuator]:
 
 
 class Term:
-    """The decisions and the actuators of a replica, for as long as it has `lead`."""
+    """The SchedulerHook of a replica, with its decider and actuators, for as long as it has `lead`."""
 
     def __init__(
         self,
@@ -59,32 +59,36 @@ class Term:
         self._cluster = cluster
         self._lead = lead
         self._requests = requests
-        self._name = name
+        self._name_lease = name
         self._configuring = configuring
         self._figures = reporter.figures
         self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=reporter.figures.timed)
         self._versions = ResourceVersions()
         self._actuators = actuators(reporter)
-        self._news: dict[int, list[Event]] = {}
-        """By the number of each actuator that has had a turn: the events since then."""
-        cluster.listen(self._hear)
+        self._unseen_events: dict[int, list[Event]] = {}
+        """By index of the actuator: the events since its last turn; no entry before its first turn."""
+        cluster.listen(self._on_events)
 
     def close(self) -> None:
-        """No turn follows."""
-        self._cluster.unlisten(self._hear)
+        """Stop listening to the log, and close the actuators. No turn follows."""
+        self._cluster.unlisten(self._on_events)
         for actuator in self._actuators:
             actuator.close()
 
     def note(self, arrivals: Sequence[Arrival]) -> None:
-        """Take note of what was just written. Raises StaleEpoch and NameTaken."""
+        """Keep the resourceVersions of `arrivals`, and renew the Lease. Raises StaleEpoch and NameTaken."""
         self._lead.check()
         self._versions.note(arrivals)
         if self._lead.holds():
-            self._name.keep(self._cluster.state.config)
+            self._name_lease.keep(self._cluster.state.config)
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
-        """Decide what is due, and run the actuators. Returns the seconds until more is due, or why not."""
-        if obstacle := self._lead.obstacle() or self._name.obstacle():
+        """Make the decisions that are due, and give each actuator a turn.
+
+        Returns the seconds until the next decision is due, or the Obstacle that keeps this replica from
+        acting.
+        """
+        if obstacle := self._lead.obstacle() or self._name_lease.obstacle():
             return obstacle
         cluster = self._cluster
         with cluster.lock:
@@ -92,28 +96,29 @@ class Term:
         if configured:
             commit(configured)
         with cluster.lock:
-            began = cluster.position
+            position_before = cluster.position
             self._decider.decide_due()
-        for number, actuator in enumerate(self._actuators):
+        # The lease may have expired during any step, so it is checked again before each actuator.
+        for index, actuator in enumerate(self._actuators):
             if obstacle := self._lead.obstacle():
                 return obstacle
             with cluster.lock:
-                events, is_first = self._news.get(number, []), number not in self._news
+                events, is_first = self._unseen_events.get(index, []), index not in self._unseen_events
                 now = cluster.clock.now()
                 facts = actuator.turn(
                     TurnContext(cluster, now, events, is_first, self._versions.of, self._requests)
                 )
-                self._news[number] = []
+                self._unseen_events[index] = []
             if facts:
                 commit(facts)
-        if cluster.position != began:
+        if cluster.position != position_before:  # the new events may cause more work
             return 0
         due, now = self._decider.next_decision(), cluster.clock.now()
         return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
 
-    def _hear(self, _: State, events: Sequence[Event]) -> None:
-        for news in self._news.values():
-            news += events
+    def _on_events(self, _: State, events: Sequence[Event]) -> None:
+        for unseen in self._unseen_events.values():
+            unseen += events
         for event in events:
             if isinstance(event.payload, BindingCompleted | BindingFailed):
                 self._figures.doubts_bindings = isinstance(event.payload, BindingFailed)

@@ -12,7 +12,7 @@ from ganger.live.scheduling.rights import REVIEWS, NeededRight, review_of
 
 
 class Trial(NamedTuple):
-    """`obstacle` reads the answer to `request`. Unless it `is_certain`, real requests may still pass."""
+    """A probe: `obstacle` reads the answer to `request`. Unless `is_certain`, real requests may pass."""
 
     request: WriteRequest
     obstacle: Callable[[ServerAnswer], Obstacle | None]
@@ -34,7 +34,7 @@ def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstac
 def binding_trial(figures: SchedulerFigures) -> Trial:
     """A dry run for a Pod that does not exist. Admission comes before the Pod is looked up.
 
-    A policy may refuse this Pod alone. So the trial is only for the time in which `figures` doubt bindings.
+    A policy may refuse this Pod alone. So the trial runs only while `figures.doubts_bindings` is set.
     """
 
     def obstacle(answer: ServerAnswer) -> Obstacle | None:
@@ -55,4 +55,4 @@ MAY_READ: Final = tuple(
     for resource, group in (("nodes", ""), ("pods", ""), ("jobs", "batch"))
     for verb in ("list", "watch")
 )
-"""For a standby. A leader sees it in its watches."""
+"""Trials for a standby. A leader's watches fail if these permissions are missing."""

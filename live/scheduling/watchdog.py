@@ -1,8 +1,8 @@
-"""Knows whether a replica can bind, or as a standby could, and says so when that changes.
+"""Knows whether the leader can bind Pods, or a standby could take over, and logs when that changes.
 
-Most obstacles are those at which the loop has stopped. The loop cannot see two kinds by itself: that it
-hangs, and what the API server would refuse while nothing is asked of it. So a thread watches the loop, and
-makes trials: requests which change nothing. A replica whose trials fail does not take or keep the lease.
+The loop reports most obstacles itself. It cannot see that it hangs, or that the API server would refuse a
+request which it is not sending. So a thread watches the loop and sends trials: probe requests that change
+nothing. A replica whose trials fail does not take or keep the lease.
 """
 
 import logging
@@ -25,29 +25,29 @@ TRY_EVERY_S: Final = 5
 HUNG_S: Final = 30
 FAULT_TOLD_S: Final = 1
 USUAL_TOLD_S: Final = 30
-"""How long an obstacle lasts before the output names it, if it is a fault, and if it is usual."""
+"""How long an obstacle lasts before it is logged: a fault, and an obstacle that is usual during a start."""
 
 log = logging.getLogger("ganger.recorder")
 
 
 class Watchdog:
-    """Watches the loop that has `progress`. `trials` gives those that are due in a round."""
+    """Watches the loop that has `progress`. `trials` returns the trials for the next round."""
 
     def __init__(self, progress: RecorderProgress, trials: Callable[[], list[Trial]]) -> None:
         self.lead: Lead | None = None
-        """That of the present term."""
+        """The Lead of the current term; None for a standby."""
         self._progress = progress
         self._trials = trials
         self._asked: list[tuple[Trial, Future[ServerAnswer]]] = []
         self._due_s = 0.0
         self._refused: Obstacle | None = None
         self._has_failed = False
-        """Whether the last round ended at a trial that is certain."""
+        """Whether the last round ended at a failed trial that `is_certain`."""
         self._first_seen_s: dict[tuple[Reason, bool], float] = {}
-        self._told: set[Reason] = set()
+        self._logged_reasons: set[Reason] = set()
 
     def obstacle(self) -> Obstacle | None:
-        """Why the replica binds nothing, or as a standby could not. For any thread; it never waits."""
+        """Why the leader cannot bind, or a standby could not take over. For any thread; it never waits."""
         if (idle_s := self._progress.idle_s()) > HUNG_S:
             return Obstacle("hung", f"the loop has been in one step for {idle_s:.0f}s")
         of_lead = None if (lead := self.lead) is None else lead.obstacle()
@@ -55,7 +55,7 @@ class Watchdog:
         return min(found, key=lambda each: each.is_usual, default=None)
 
     def is_fit(self) -> bool:
-        """Whether this replica should have the lease, as far as it can tell without one. For any thread.
+        """Whether this replica should have the lease, as far as it can tell by itself. For any thread.
 
         The store shows its faults in the heartbeat itself. Another holder of the name stops every replica.
         """
@@ -71,7 +71,7 @@ class Watchdog:
 
             def watch() -> None:
                 while not ended.wait(LOOK_S):
-                    self._try(requests, time.monotonic())
+                    self._run_trials(requests, time.monotonic())
                     self.tell(time.monotonic())
 
             thread = Thread(target=watch, name="watchdog", daemon=True)
@@ -83,21 +83,21 @@ class Watchdog:
                 thread.join()
 
     def tell(self, now_s: float) -> None:
-        """Name each reason once while nothing can be bound, and then the end of that time."""
+        """Log each reason once while nothing can be bound, and log when the last obstacle has gone."""
         obstacle = self.obstacle()
         task = "take over" if self.lead is None else "bind"
         if obstacle is None:
-            if self._told:
+            if self._logged_reasons:
                 log.warning("this replica can %s again", task)
-            self._first_seen_s, self._told = {}, set()
+            self._first_seen_s, self._logged_reasons = {}, set()
             return
         since_s = self._first_seen_s.setdefault((obstacle.reason, obstacle.is_usual), now_s)
         patience_s = USUAL_TOLD_S if obstacle.is_usual else FAULT_TOLD_S
-        if obstacle.reason not in self._told and now_s - since_s >= patience_s:
-            self._told.add(obstacle.reason)
+        if obstacle.reason not in self._logged_reasons and now_s - since_s >= patience_s:
+            self._logged_reasons.add(obstacle.reason)
             log.warning("this replica cannot %s (%s): %s", task, obstacle.reason, obstacle.message)
 
-    def _try(self, requests: Requests, now_s: float) -> None:
+    def _run_trials(self, requests: Requests, now_s: float) -> None:
         if not self._asked and now_s >= self._due_s:
             self._asked = [(trial, requests.send(trial.request)) for trial in self._trials()]
             self._due_s = now_s + TRY_EVERY_S

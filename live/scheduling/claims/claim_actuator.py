@@ -1,8 +1,9 @@
-"""Carries out what a decision has chosen of volumes and devices, and takes it back if the gang is given up.
+"""Writes the volumes and devices that a decision has chosen, and undoes that if the gang is not bound.
 
-The State is the to-do list. An object that an assumed Pod needs is brought to what the State has. A choice
-that no assumed Pod needs is taken back on the server first, and only then withdrawn from the State. One
-object has one errand at a time. A volume that the server has set aside stays so, as under kube-scheduler.
+The State says what is left to do. An object that an assumed Pod needs is changed on the API server to match
+the State. A choice that no assumed Pod needs is undone on the API server first, and only then withdrawn from
+the State. Each object has one sequence of writes at a time. A PersistentVolume that is already reserved on
+the API server stays reserved, as under kube-scheduler.
 """
 
 import logging
@@ -35,7 +36,7 @@ from ganger.live.scheduling.pod_requests import LONGEST_PAUSE_US
 from ganger.live.scheduling.requests import ServerAnswer
 
 PAUSE_US: Final = SECOND // 2
-"""After a conflict or a lost answer. It doubles while they go on."""
+"""After a conflict or a lost answer. It doubles with each further failure."""
 TAKE_BACK_AGAIN_US: Final = 30 * SECOND
 
 _KINDS: Final = (PERSISTENT_VOLUME.name, PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name)
@@ -43,12 +44,12 @@ _log = logging.getLogger(__name__)
 
 
 @dataclass
-class _Errand:
-    """The writes to one object. They serve Pods, by uid and time of the decision; none, if they take back."""
+class _WriteSequence:
+    """The writes to one object. `serves` has each Pod's uid and decision time; it is empty for an undo."""
 
     serves: frozenset[tuple[str, int | None]]
     body: bytes
-    """The object in the State when they began."""
+    """The object in the State when the writes began."""
     steps: writes.Steps
     answer: Future[ServerAnswer] | None = None
     ended: int | None = None
@@ -72,14 +73,14 @@ class _Errand:
 
 
 class ClaimActuator:
-    """The binder is given `prepare` of the one instance, and asks it for each assumed member."""
+    """The Actuator for volumes and devices. The Binder calls its `prepare` for each assumed Pod."""
 
     def __init__(self, timeout_us: int = BIND_TIMEOUT_US) -> None:
         self._timeout_us = timeout_us
         self._since = 0
         """When this replica began to lead. The time without a leader does not count against a Pod."""
         self._open: set[Target] = set()
-        self._errands: dict[Target, _Errand] = {}
+        self._sequences: dict[Target, _WriteSequence] = {}
         self._contested: tuple[int, set[DeviceId]] = (-1, set())
 
     def prepare(self, turn_context: TurnContext, pod: Pod) -> Readiness:
@@ -93,8 +94,8 @@ class ClaimActuator:
         awaited = None if found is None else found.waits_for
         for kind, key in targets_of(state, pod):
             if not self._is_written(state, (kind, key), pod):
-                errand = self._errands.get((kind, key))
-                cause = f" ({errand.failure})" if errand and errand.failure else ""
+                sequence = self._sequences.get((kind, key))
+                cause = f" ({sequence.failure})" if sequence and sequence.failure else ""
                 awaited = f"the API server to show what was chosen for {kind} {key}{cause}"
         if awaited is None:
             return ClaimsReady()
@@ -104,13 +105,15 @@ class ClaimActuator:
 
     def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
         state = turn_context.cluster.state
+        # 1. Collect the objects that may need work: all at first, and later those that events have changed.
         if turn_context.is_first or not self._since:
             self._since = turn_context.now
             self._open.update((kind, key) for kind in _KINDS for key in state.other_objects.get(kind, ()))
         self._open.update(filter(None, (_touched_by(event.payload) for event in turn_context.events)))
-        for errand in self._errands.values():
-            if errand.ended is None:
-                errand.advance(turn_context)
+        for sequence in self._sequences.values():
+            if sequence.ended is None:
+                sequence.advance(turn_context)
+        # 2. Find the assumed Pods that need each object, and the gangs that cannot be bound anyway.
         users: dict[Target, list[Pod]] = {}
         refused = set()
         for pod in assumed_pods(state) if state.claims.any_in_use or state.devices.claims else ():
@@ -123,22 +126,23 @@ class ClaimActuator:
         unwanted = {
             each.payload.claim for each in turn_context.events if type(each.payload) is ev.DevicesDeallocated
         }
+        # 3. For each object without writes in progress, write the choice, or undo it if no Pod needs it.
         facts: list[ev.Payload] = []
         for target in sorted(self._open):
             if self._is_busy(target, turn_context.now):
                 continue
-            if (kept := _stored(state, target)) is None:
+            if (stored := _stored(state, target)) is None:
                 self._forget(target)
             elif target not in users:
-                facts += self._release(turn_context, target, kept, deallocate=target[1] in unwanted)
+                facts += self._release(turn_context, target, stored, deallocate=target[1] in unwanted)
             elif pods := [pod for pod in users[target] if state.entity_name(pod) not in refused]:
-                self._carry_out(turn_context, target, kept, pods)
+                self._carry_out(turn_context, target, stored, pods)
         return facts
 
     def close(self) -> None:
-        for errand in self._errands.values():
-            if errand.answer is not None:
-                errand.answer.cancel()
+        for sequence in self._sequences.values():
+            if sequence.answer is not None:
+                sequence.answer.cancel()
 
     def _refusal(self, state: State, pod: Pod) -> str | None:
         if pod.spec.entries and self._contested[0] != state.position:
@@ -146,88 +150,98 @@ class ClaimActuator:
         if (reason := cannot_carry_out(state, pod, self._contested[1])) is not None:
             return reason
         for target in targets_of(state, pod):
-            if (errand := self._ended_for(target, pod)) and errand.failure and not errand.is_to_repeat:
-                return str(errand.failure)
+            if (sequence := self._ended_for(target, pod)) and sequence.failure and not sequence.is_to_repeat:
+                return str(sequence.failure)
         found = not_ready(state, pod)
         return found.error if found is not None and found.waits_for is None else None
 
-    def _ended_for(self, target: Target, pod: Pod) -> _Errand | None:
-        errand = self._errands.get(target)
-        is_over = errand is not None and errand.ended is not None and (pod.uid, pod.assumed) in errand.serves
-        return errand if is_over else None
+    def _ended_for(self, target: Target, pod: Pod) -> _WriteSequence | None:
+        sequence = self._sequences.get(target)
+        is_over = (
+            sequence is not None and sequence.ended is not None and (pod.uid, pod.assumed) in sequence.serves
+        )
+        return sequence if is_over else None
 
     def _is_written(self, state: State, target: Target, pod: Pod) -> bool:
-        """A ResourceClaim must also have been read anew: the watch may lag behind its release."""
-        kept = _stored(state, target)
-        if kept is None or target[0] != RESOURCE_CLAIM.name:
-            return kept is None or not kept.observed
-        if is_made_up(state.devices.claims[kept.key], kept.uid):
+        """Whether the API server shows what was chosen for `target`.
+
+        A ResourceClaim also needs a finished write sequence for `pod`, because the watch may lag behind an
+        earlier release of the claim.
+        """
+        stored = _stored(state, target)
+        if stored is None or target[0] != RESOURCE_CLAIM.name:
+            return stored is None or not stored.observed
+        if is_made_up(state.devices.claims[stored.key], stored.uid):
             return True
-        errand = self._ended_for(target, pod)
-        seen = resource_claim_facts(kept.key, _as_observed(kept)).reserved_for
-        return errand is not None and errand.failure is None and any(each.uid == pod.uid for each in seen)
+        sequence = self._ended_for(target, pod)
+        seen = resource_claim_facts(stored.key, _as_observed(stored)).reserved_for
+        return sequence is not None and sequence.failure is None and any(each.uid == pod.uid for each in seen)
 
     def _is_busy(self, target: Target, now: int) -> bool:
-        if (errand := self._errands.get(target)) is None:
+        if (sequence := self._sequences.get(target)) is None:
             return False
-        return errand.ended is None or (errand.is_to_repeat and now < errand.ended + errand.pause_us)
+        return sequence.ended is None or (sequence.is_to_repeat and now < sequence.ended + sequence.pause_us)
 
     def _carry_out(
-        self, turn_context: TurnContext, target: Target, kept: StoredObject, pods: Sequence[Pod]
+        self, turn_context: TurnContext, target: Target, stored: StoredObject, pods: Sequence[Pod]
     ) -> None:
         serves = frozenset((pod.uid, pod.assumed) for pod in pods)
-        last = self._errands.get(target)
+        last = self._sequences.get(target)
         is_due = last is None or last.is_to_repeat or not serves <= last.serves
-        if is_due and (steps := _steps_for(turn_context.cluster.state, target[0], kept, pods)) is not None:
-            self._begin(turn_context, target, _Errand(serves, kept.body, steps))
+        if is_due and (steps := _steps_for(turn_context.cluster.state, target[0], stored, pods)) is not None:
+            self._begin(turn_context, target, _WriteSequence(serves, stored.body, steps))
 
     def _release(
-        self, turn_context: TurnContext, target: Target, kept: StoredObject, *, deallocate: bool
+        self, turn_context: TurnContext, target: Target, stored: StoredObject, *, deallocate: bool
     ) -> Iterator[ev.Payload]:
-        """No assumed Pod needs the object. `deallocate` says that a decision has given up its devices."""
-        state, last = turn_context.cluster.state, self._errands.get(target)
+        """Undo a choice that no assumed Pod needs. With `deallocate`, a decision has freed the devices."""
+        state, last = turn_context.cluster.state, self._sequences.get(target)
         if target[0] == RESOURCE_CLAIM.name:
-            if is_made_up(state.devices.claims[kept.key], kept.uid):
-                yield ev.ResourceClaimDeleted(key=kept.key, uid=kept.uid)
+            if is_made_up(state.devices.claims[stored.key], stored.uid):
+                yield ev.ResourceClaimDeleted(key=stored.key, uid=stored.uid)
                 return
-            given_up = _given_up(state, kept)
+            consumers = _consumers_to_remove(state, stored)
             is_taking_back = last is not None and not last.serves
-            if given_up or deallocate or (last and is_taking_back and last.is_to_repeat):
-                if last is None or not is_taking_back or _is_outdated(last, kept, turn_context.now):
+            if consumers or deallocate or (last and is_taking_back and last.is_to_repeat):
+                if last is None or not is_taking_back or _is_outdated(last, stored, turn_context.now):
                     if last and is_taking_back and last.failure and not last.is_to_repeat:
                         _log.warning("devices were not given back: %s", last.failure)
-                    steps = writes.take_back(kept.key, kept.uid, given_up)
-                    self._begin(turn_context, target, _Errand(frozenset(), kept.body, steps))
+                    steps = writes.take_back(stored.key, stored.uid, consumers)
+                    self._begin(turn_context, target, _WriteSequence(frozenset(), stored.body, steps))
                     return
-                if not kept.observed:
+                if not stored.observed:
                     return  # the watch will show it
-        if kept.observed:
-            fields: dict[str, Any] = {"key": kept.key, "object": msgspec.Raw(kept.observed)}
+        if stored.observed:
+            fields: dict[str, Any] = {"key": stored.key, "object": msgspec.Raw(stored.observed)}
             yield ev.PAYLOADS[f"{target[0]}Updated"](**fields)
         else:
             self._forget(target)
 
-    def _begin(self, turn_context: TurnContext, target: Target, errand: _Errand) -> None:
-        if (last := self._errands.get(target)) is not None and last.is_to_repeat:
-            errand.pause_us = min(2 * last.pause_us, LONGEST_PAUSE_US)
-        self._errands[target] = errand
-        errand.advance(turn_context)
+    def _begin(self, turn_context: TurnContext, target: Target, sequence: _WriteSequence) -> None:
+        if (last := self._sequences.get(target)) is not None and last.is_to_repeat:
+            sequence.pause_us = min(2 * last.pause_us, LONGEST_PAUSE_US)
+        self._sequences[target] = sequence
+        sequence.advance(turn_context)
 
     def _forget(self, target: Target) -> None:
         self._open.discard(target)
-        self._errands.pop(target, None)
+        self._sequences.pop(target, None)
 
 
 def _stored(state: State, target: Target) -> StoredObject | None:
     return state.other_objects.get(target[0], {}).get(target[1])
 
 
-def _as_observed(kept: StoredObject) -> writes.Json:
-    return msgspec.json.decode(kept.observed or kept.body, type=dict[str, Any])
+def _as_observed(stored: StoredObject) -> writes.Json:
+    return msgspec.json.decode(stored.observed or stored.body, type=dict[str, Any])
 
 
-def _is_outdated(errand: _Errand, kept: StoredObject, now: int) -> bool:
-    return errand.is_to_repeat or errand.body != kept.body or now >= (errand.ended or 0) + TAKE_BACK_AGAIN_US
+def _is_outdated(sequence: _WriteSequence, stored: StoredObject, now: int) -> bool:
+    return (
+        sequence.is_to_repeat
+        or sequence.body != stored.body
+        or now >= (sequence.ended or 0) + TAKE_BACK_AGAIN_US
+    )
 
 
 def _touched_by(payload: ev.Payload) -> Target | None:
@@ -242,25 +256,27 @@ def _touched_by(payload: ev.Payload) -> Target | None:
             return None
 
 
-def _steps_for(state: State, kind: str, kept: StoredObject, pods: Sequence[Pod]) -> writes.Steps | None:
+def _steps_for(state: State, kind: str, stored: StoredObject, pods: Sequence[Pod]) -> writes.Steps | None:
     if kind == RESOURCE_CLAIM.name:
-        claim, uids = state.devices.claims[kept.key], {pod.uid for pod in pods}
+        claim, uids = state.devices.claims[stored.key], {pod.uid for pod in pods}
         if not (users := [each for each in claim.reserved_for if each.uid in uids]):
             return None
-        is_new = resource_claim_facts(kept.key, _as_observed(kept)).allocation is None
-        return writes.reserve(claim, kept.uid, users, is_new=is_new)
-    if not kept.observed:
+        is_new = resource_claim_facts(stored.key, _as_observed(stored)).allocation is None
+        return writes.reserve(claim, stored.uid, users, is_new=is_new)
+    if not stored.observed:
         return None
     if kind == PERSISTENT_VOLUME.name:
-        wanted = state.volumes.claims[str(state.volumes.volumes[kept.key].claim)]
-        return writes.set_volume_aside(kept.key, kept.uid, wanted)
-    return writes.select_node(kept.key, kept.uid, str(state.volumes.claims[kept.key].selected_node))
+        wanted = state.volumes.claims[str(state.volumes.volumes[stored.key].claim)]
+        return writes.set_volume_aside(stored.key, stored.uid, wanted)
+    return writes.select_node(stored.key, stored.uid, str(state.volumes.claims[stored.key].selected_node))
 
 
-def _given_up(state: State, kept: StoredObject) -> set[str]:
-    """The uids of the consumers of a claim which are ganger's pending Pods, or were never observed."""
-    consumers, namespace = state.devices.claims[kept.key].reserved_for, kept.key.partition("/")[0]
-    seen = resource_claim_facts(kept.key, _as_observed(kept)).reserved_for if kept.observed else consumers
+def _consumers_to_remove(state: State, stored: StoredObject) -> set[str]:
+    """The uids of a claim's consumers that are ganger's pending Pods, or that were never observed."""
+    consumers, namespace = state.devices.claims[stored.key].reserved_for, stored.key.partition("/")[0]
+    seen = (
+        resource_claim_facts(stored.key, _as_observed(stored)).reserved_for if stored.observed else consumers
+    )
     uids = set()
     for each in consumers:
         pod = state.pods.get(f"{namespace}/{each.name}") if each.resource == POD.plural else None

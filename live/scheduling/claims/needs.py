@@ -33,7 +33,7 @@ def targets_of(state: State, pod: Pod) -> Iterator[Target]:
 
 
 def contested_devices(state: State) -> set[DeviceId]:
-    """The devices that two claims have, each for itself. Another scheduler has then given one away."""
+    """The devices that two claims have exclusively, because another scheduler has allocated them too."""
     holders = Counter(
         each.device_id
         for claim in state.devices.claims.values()
@@ -44,7 +44,7 @@ def contested_devices(state: State) -> set[DeviceId]:
 
 
 def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
-    """Why ganger does not write what was decided for `pod`; None if it does."""
+    """Why ganger cannot write the claims that were decided for `pod`; None if it can."""
     if unread := next(chain(unread_for_volumes(state, pod), unread_for_devices(state, pod)), None):
         return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
     claimant = state.claimant(pod)

@@ -1,7 +1,8 @@
-"""The requests which carry out one choice, or take it back. Source: kube-scheduler 1.37, PreBind, Unreserve.
+"""The requests that write or undo one choice of a volume or of devices.
 
-Each is a generator which yields requests and is sent their answers. It reads the object first, and patches
-with the resourceVersion that it has read. So it can begin again at any point, and overwrites no other writer.
+Each function is a generator which yields requests and is sent their answers. It reads the object first, and
+patches with the resourceVersion that it has read. So it can be restarted at any point, and never overwrites
+another writer's change. Source: kube-scheduler 1.37, PreBind, Unreserve.
 """
 
 from collections.abc import Collection, Generator, Mapping, Sequence
@@ -31,7 +32,7 @@ _Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
 
 
 class WriteFailed(GangerError):
-    """A choice was not carried out. If the cause `may_pass`, the steps are to begin again."""
+    """A choice was not written. With `may_pass`, the cause is transient, and the steps are tried again."""
 
     def __init__(self, reason: str, *, may_pass: bool = False) -> None:
         super().__init__(reason)
@@ -87,15 +88,15 @@ def reserve(wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer]
 
 
 def take_back(key: str, uid: str, users: Collection[str]) -> Steps:
-    """End the reservations of the Pods with the uids `users`, and free the devices if no other is left.
+    """End the reservations of the Pods with the uids `users`, and free the devices if no consumer is left.
 
-    The removal of the finalizer changes the resourceVersion, so an allocation that is still under way fails.
+    The removal of the finalizer changes the resourceVersion, so an allocation that is still in flight fails.
     """
     claim = yield from _read(RESOURCE_CLAIM, key, uid)
     status, finalizers = claim.get("status") or {}, claim["metadata"].get("finalizers") or []
     consumers = status.get("reservedFor") or []
     others = [each for each in consumers if each["uid"] not in users]
-    if others or DELETE_PROTECTION not in finalizers:  # without it, no scheduler has made the allocation
+    if others or DELETE_PROTECTION not in finalizers:  # a scheduler's allocation has this finalizer
         if others != consumers:
             yield from _patch(RESOURCE_CLAIM, claim, {}, status={"reservedFor": others})
         return
