@@ -43,23 +43,23 @@ def members_of(state: State, entity: Entity) -> list[Pod]:
 def branch_of(
     state: State, tree: Tree, members: Sequence[Member], prepare: Callable[[State, GroupToTry], GroupToTry]
 ) -> GroupToTry:
-    """What to try of `tree`; `members` are those of all its PodGroups. The policy can `prepare` each."""
+    """The GroupToTry for `tree`, with the `members` of all its PodGroups. `prepare` adjusts each group."""
     by_group: dict[str | None, list[Member]] = {}
     for member in members:
         by_group.setdefault(member[0].group, []).append(member)
 
-    def branch(tree: Tree, held: bool) -> GroupToTry:
+    def branch(tree: Tree, constrained: bool) -> GroupToTry:
         group = tree.group
         if group.kind == COMPOSITE:
             top = prepare(state, GroupToTry(group))
-            held = held or group.topology_key is not None or top.prefers is not None
-            return top._replace(children=tuple(branch(child, held) for child in tree.children))
+            constrained = constrained or group.topology_key is not None or top.prefers is not None
+            return top._replace(children=tuple(branch(child, constrained) for child in tree.children))
         own = tuple(by_group.get(group.key, ()))
         leaf = prepare(state, GroupToTry(group, members=own, bound=len(state.members_of(group.key).bound)))
-        has_domain = held or leaf.prefers or leaf.group.topology_key
+        has_domain = constrained or leaf.prefers or leaf.group.topology_key
         return leaf._replace(running=tuple(_running(state, group))) if has_domain else leaf
 
-    return branch(tree, held=False)
+    return branch(tree, constrained=False)
 
 
 def _running(state: State, group: Group) -> Iterator[Running]:

@@ -1,6 +1,7 @@
-"""CapacityBound: at most how many Pods of a shape fit, even if they preempt all that they may.
+"""An upper bound on how many Pods of a shape fit, even if they preempt every Pod that they may.
 
-Other filters can only take places away. So an entity with too few would be refused, and needs no attempt.
+The bound counts free resources on the eligible nodes. Other filters can only lower the number. So if the
+bound is less than an entity needs, the entity would be refused, and needs no attempt.
 """
 
 from typing import Final
@@ -25,9 +26,10 @@ _MOST_ON_A_NODE: Final = 2**31
 
 
 class CapacityBound:
-    """Those of one State as it is. With the time `now`, room that is nominated or reserved counts as taken.
+    """The bound for one State. It caches its counts, so the State must not change while the bound is in use.
 
-    That is wrong for an entity which has such room itself, unless it is `holder` and only holds nodes.
+    With the time `now`, capacity that is nominated or reserved counts as used. The bound is then too low for
+    an entity that has such capacity itself, unless the entity is `holder` and its only reservation is a hold.
     With `backfills`, held nodes count as free.
     """
 
@@ -36,9 +38,10 @@ class CapacityBound:
     ) -> None:
         self._state, self._now, self._holder, self._backfills = state, now, holder or "", backfills
         self._usages: dict[tuple[str, int], NodeUsage] = {}
-        self._known: dict[tuple[PodShape, str, int], Numbers] = {}
+        self._counts: dict[tuple[PodShape, str, int], Numbers] = {}
 
     def may_fit(self, demand: Demand) -> bool:
+        """False if an entity with `demand` cannot fit. If True, only an attempt can tell."""
         if not len(self._state.nodes):
             return False
         if demand.topology_key is None:
@@ -48,17 +51,18 @@ class CapacityBound:
         domains = self._usage(demand).columns.domains(demand.topology_key)
         if not len(domains):
             return False
-        places = (
+        by_domain = (
             np.minimum(domains.sums(self._by_node(shape, demand)), count) for shape, count in demand.counts
         )
-        return bool(np.max(sum(places)) >= demand.needed)
+        return bool(np.max(sum(by_domain)) >= demand.needed)
 
     def total(self, shape: PodShape, demand: Demand) -> int:
         return int(self._by_node(shape, demand).sum())
 
     def _by_node(self, shape: PodShape, demand: Demand) -> Numbers:
+        """The bound for each of the N nodes: shape (N,)."""
         key = shape, demand.scheduler, demand.priority
-        found = self._known.get(key)
+        found = self._counts.get(key)
         if found is None:
             usage, devices = self._usage(demand), self._state.devices
             if devices.classes:
@@ -66,10 +70,11 @@ class CapacityBound:
                     shape, from_devices=tuple(n for n, _ in shape.requests if devices.class_for(n))
                 )
             capacity = usage.capacity(shape, slice(None), _MOST_ON_A_NODE)
-            found = self._known[key] = capacity * eligibility(usage, shape).allowed
+            found = self._counts[key] = capacity * eligibility(usage, shape).allowed
         return found
 
     def _usage(self, demand: Demand) -> NodeUsage:
+        """The node usage without all Pods that an entity with `demand` may evict."""
         state, priority = self._state, demand.priority
         usage = self._usages.get((demand.scheduler, priority))
         if usage is None:

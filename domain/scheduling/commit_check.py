@@ -1,4 +1,4 @@
-"""The commit check: whether a decision still holds after the events that came after its snapshot.
+"""The commit check: whether a decision is still valid after the events that came after its snapshot.
 
 It is made inside the transaction that commits the decision. So no decision is committed that a newer event
 contradicts, and writers that change other objects never make the worker decide again.

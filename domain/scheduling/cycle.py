@@ -1,7 +1,11 @@
-"""The scheduling cycle: from a State and a moment to one decision, which is one batch of events.
+"""The scheduling cycle: from a State and a point in time to one decision, which is one batch of events.
 
-The same State and moment give the same bytes on every machine: every node is looked at, and of equal scores
-the smaller node name wins. Source: kube-scheduler 1.37, `schedule_one` and `schedule_one_podgroup`; KEP-4671.
+A cycle tries one entity of the queue: a single Pod, or a tree of groups with all its pending Pods. The policy
+chooses the entity, and `decide_for` makes the attempt. The caller commits the decision.
+
+The same State and time give the same bytes on every machine: every node is evaluated, and between equal
+scores the smaller node name wins. Source: kube-scheduler 1.37, `schedule_one` and `schedule_one_podgroup`;
+KEP-4671.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -58,9 +62,9 @@ def decide(state: State, now: int) -> Decision | None:
 
 
 def next_due(state: State, now: int) -> int | None:
-    """The earliest moment at which there may be a decision if no event comes before; None if there is none.
+    """The earliest time at which there may be a decision without a new event; None if there is no such time.
 
-    It can be before `now`.
+    The time can be before `now`.
     """
     return policy_of(state).next_due(now, lambda entity: decide_for(state, entity, now))
 
@@ -73,7 +77,8 @@ def as_made_by(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ..
 
 
 def decide_for(state: State, entity: Entity, now: int) -> Decision:
-    """Try `entity`, which nothing holds, whether it is its turn or not. `state` stays as it is."""
+    """Try `entity`, which must not be gated, whether it is its turn or not. `state` stays as it is."""
+    # 1. Try to place the pending Pods. If they do not fit, look for victims.
     tree = None if entity.is_pod else state.tree_of(entity)
     if tree is None:
         waiting = list(state.pending_of(entity))
@@ -81,6 +86,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     else:
         waiting = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
         found = _try_tree(state, entity, tree, waiting, now)
+    # 2. Turn the findings into events. In a real cluster, a placed Pod is only assumed: it is bound later.
     attempt = _attempt(state, entity, now, found)
     evictions = tuple(_evictions(state, entity, waiting[0], found, now))
     bindings = [
@@ -90,6 +96,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         for pod, node in found.bindings
     ]
     claims = [_dated(event, now) for event in found.claims]
+    # 3. Record which Pods, groups and nodes the decision relies on, for `commit_check`.
     nodes = {node for _, node in found.bindings}
     if evictions and found.nominations is not None:
         nodes.update(found.nominations.values())
@@ -112,8 +119,8 @@ class _Found(msgspec.Struct, frozen=True):
     """The findings of an attempt.
 
     `bindings` are Pods with the names of their nodes, in order. `nominations` are the new nominated nodes by
-    Pod; None means that they stay as they are. `victims` must end before the Pods can start there.
-    `claims` records what the Pods took. The Pods with the keys `assumed` must wait for it.
+    Pod; None means that the nominations do not change. `victims` must end before the Pods can start. `claims`
+    are the events about volumes and devices. The Pods with the keys `assumed` must wait for their claims.
     """
 
     outcome: str
@@ -130,7 +137,7 @@ class _Found(msgspec.Struct, frozen=True):
     assumed: frozenset[str] = frozenset()
 
     def taking(self, usage: NodeUsage) -> "_Found":
-        """The same with the volumes and devices that are reserved in `usage`."""
+        """These findings, with the volumes and devices that are reserved in `usage`."""
         if usage.claims is None:
             return self
         return replace(self, claims=tuple(usage.claims.events()), assumed=usage.claims.waiting())
@@ -148,15 +155,15 @@ def _dated(event: ClaimPayload, now: int) -> ClaimPayload:
 def _nominations(
     state: State, entity: Entity, waiting: Sequence[Pod], found: _Found
 ) -> Iterator[PodNominated]:
-    """The changes of nominated nodes. What was bound or not tried has none."""
+    """The changes of nominated nodes, except for the Pods that were placed or skipped."""
     if found.nominations is not None:
-        others = {*(pod.key for pod, _ in found.bindings), *found.skipped}
-        tried = (pod for pod in waiting if pod.key not in others)
+        placed_or_skipped = {*(pod.key for pod, _ in found.bindings), *found.skipped}
+        tried = (pod for pod in waiting if pod.key not in placed_or_skipped)
         yield from new_nominations(state, entity, tried, found.nominations)
 
 
 def _evictions(state: State, entity: Entity, first: Pod, found: _Found, now: int) -> Iterator[PodEvicted]:
-    """The victims that are not being deleted anyway."""
+    """An eviction for each victim that is not being deleted already."""
     kind = entity.name.partition("/")[0].lower()
     scheduler = first.spec.scheduler
     for pod in found.victims:
@@ -191,6 +198,7 @@ def _attempt(state: State, entity: Entity, now: int, found: _Found) -> GroupAtte
         snapshot=state.position,
         victims=tuple(pod.key for pod in found.victims),
     )
+    # An attempt that only repeats its findings refers to the earlier event, which keeps the log small.
     unchanged = entity.verdict is not LastOutcome.UNTRIED and entity.changed <= entity.snapshot
     if unchanged and findings_digest(attempt) == entity.findings:
         return GroupAttempted(
@@ -209,22 +217,25 @@ def _try_pod(state: State, entity: Entity, now: int) -> _Found:
     policy, pod = policy_of(state), state.pods[entity.key]
     usage = policy.room_for(entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
+    # 1. The Pod takes its nominated node if it fits there, else the node with the best score.
     nominated = nominated_row(usage, pod, shape)
     if nominated is not None:
         usage.assume(nominated, shape)
     rows = place(usage, shape, 1) if nominated is None else [nominated]
     if rows:
         return _Found("scheduled", bindings=((pod, usage.names[rows[0]]),)).taking(usage)
+    # 2. The Pod fits on no node: collect the reasons of the filters.
     diagnosis = diagnose(usage, shape)
     if diagnosis.failed:
         fault = Fault(Rule.FILTER, diagnosis.message)
         return _Found("error", fault=fault, shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
     if not diagnosis.total:
         return _Found("unschedulable", shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
-    answer = preempt_for_pod(policy, entity, diagnosis, now)
-    before = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
-    finding = shape_finding(shape, diagnosis, (pod.key,), f"{before}preemption: {answer.text}")
-    return _refused(answer, shapes=(finding,), claims=diagnosis.deallocations)
+    # 3. Look for a node on which preemption makes the Pod fit.
+    preemption = preempt_for_pod(policy, entity, diagnosis, now)
+    prefix = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
+    finding = shape_finding(shape, diagnosis, (pod.key,), f"{prefix}preemption: {preemption.text}")
+    return _refused(preemption, shapes=(finding,), claims=diagnosis.deallocations)
 
 
 def _refused(
@@ -249,19 +260,21 @@ def _refused(
 
 
 def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _Found:
-    """Try the pending members of `tree`. Those that are being deleted must agree with the others, too, but
-    are then skipped."""
+    """Try the pending members of `tree`. Members that are being deleted count only in step 1."""
     policy = policy_of(state)
+    # 1. Check that the groups and Pods agree, for example on their scheduler name.
     fault = disagreement(state, tree, waiting)
     if fault is not None:
         failed = fail_tree(policy.to_try(tree, shaped(state, waiting)), fault)
         return _Found("error", fault=fault, groups=group_findings(state, failed, None))
+    # 2. Prepare the tree, and a node usage in which capacity that is reserved for others counts as used.
     members = [pod for pod in waiting if pod.deletion is None]
     skipped = tuple(pod.key for pod in waiting if pod.deletion is not None)
     tried = shaped(state, members)
     root = policy.to_try(tree, tried)
     usage = policy.room_for(entity, members, now)
     lean = state.config.siblings == "lean"
+    # 3. Place the groups, each all or nothing. Stand-ins for followers are placed, but never bound.
     outcome = run_tree(root, usage, lean=lean)
     if outcome.status is GroupStatus.ERROR:
         groups, shapes = group_findings(state, outcome, None), shape_findings(outcome)
@@ -277,6 +290,7 @@ def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], 
                 (placed.pod, placed.node) for placed in outcome.placed if placed.pod.key in state.pods
             ),
         ).taking(usage)
+    # 4. The tree does not fit: find out whether it would fit after preemption.
     answer = preempt_for_group(policy, entity, tried, lambda cleared: _rerun(root, cleared, lean), now)
     if answer.fault is not None:
         failed = fail_tree(root, answer.fault)
@@ -289,7 +303,7 @@ def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], 
 
 
 def _deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
-    """The unused claims to free. kube-scheduler 1.37 frees none for trees and with a topology constraint."""
+    """The unused claims to deallocate. kube-scheduler 1.37 skips this for trees and topology constraints."""
     group = refused.branch.group
     if group.topology_key is not None:
         return ()
@@ -300,10 +314,10 @@ def _deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDealloca
 
 
 def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
-    """Try `root` in `usage`, which is the same afterwards.
+    """Try `root` again for preemption. `usage` is unchanged afterwards.
 
-    Pods of a PodGroup that then failed, by itself or with its parent, count as placed, too: kube-scheduler
-    1.37.2 checks for them as well which units can stay.
+    The Pods of a PodGroup that then failed, by itself or with its parent, also count as placed:
+    kube-scheduler 1.37.2 includes them when it checks which victims can be reprieved.
     """
     outcome = run_tree(root, usage, lean=lean)
     if not outcome.succeeded:
@@ -318,10 +332,10 @@ def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
     return Rerun(succeeded=True, placed=placed, outcome=outcome)
 
 
-def _domain_nodes(state: State, tree: Tree, *, held: bool = False) -> Iterator[str]:
-    """The nodes that decide the domain of a group in `tree`, since members of it are there."""
-    held = held or tree.group.topology_key is not None
-    if held and tree.group.kind == POD_GROUP:
+def _domain_nodes(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:
+    """The nodes of the bound members that decide the topology domain of a group in `tree`."""
+    constrained = constrained or tree.group.topology_key is not None
+    if constrained and tree.group.kind == POD_GROUP:
         yield from (str(state.pods[key].node) for key in state.members_of(tree.group.key).bound)
     for child in tree.children:
-        yield from _domain_nodes(state, child, held=held)
+        yield from _domain_nodes(state, child, constrained=constrained)

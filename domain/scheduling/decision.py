@@ -41,10 +41,10 @@ class Decision(msgspec.Struct, frozen=True):
 
     @property
     def bindings(self) -> list[PodBound | PodAssumed]:
-        """The Pods for which there is room, and where."""
+        """The Pods that were placed, with their nodes."""
         return [payload for payload in self.payloads if isinstance(payload, (PodBound, PodAssumed))]
 
     @property
     def binds_all(self) -> bool:
-        """Whether there is room for all Pods that were tried."""
+        """Whether all Pods that were tried were placed."""
         return len(self.bindings) == len(self.pods)

@@ -1,11 +1,11 @@
 """The fewest racks for a group that prefers one rack. A rack is a domain of the preferred level.
 
-Racks are in blocks, and those in wider domains still. The group goes into the narrowest level of which one
-domain has room. There it takes the racks of its running members, then those with the most room. For equal
-Pods that is the least number of racks, so no combinations are tried.
+Racks are in blocks, and blocks in wider domains. The group goes to the narrowest level at which one domain
+has enough capacity. There it takes the racks of its running members, then the racks with the most room. For
+equal Pods that gives the fewest racks, so no combinations are tried.
 
-Room is counted in Pods of the group's main kind. Other Pods, and rules that span racks, can make the count
-too high. So each choice is confirmed by an attempt, and more racks are added by bisection if that fails.
+The room of a rack is how many Pods of the group's main kind fit there. Other Pods, and rules that span racks,
+can make the count too high. So each choice is confirmed by an attempt.
 """
 
 from bisect import bisect_left
@@ -38,7 +38,7 @@ class _Rack(NamedTuple):
 def in_fewest_racks(
     branch: GroupToTry, members: Sequence[Member], usage: NodeUsage, attempt: Callable[[NodeUsage], T | None]
 ) -> T | None:
-    """The result of `attempt` on the fewest racks where it has one, for these `members` of `branch`."""
+    """The result of `attempt` on the fewest racks where it succeeds for `members`; None if there are none."""
     assert branch.prefers
     required = branch.group.topology_key
     levels = (*([required] if required else ()), *branch.prefers)
@@ -52,10 +52,13 @@ def in_fewest_racks(
     def attempt_on(some: Sequence[_Rack]) -> T | None:
         return attempt(usage.among(np.unique(np.concatenate([*outside, *(rack.rows for rack in some)]))))
 
+    # 1. Go from the narrowest level to the widest. In each level, try the tightest domain first.
     for depth in range(len(levels), 0 if required else -1, -1):
         for count, domain in sorted(_domains(racks, depth, len(main)), key=_tightest):
+            # 2. Try the fewest racks that have enough room by the count.
             if found := attempt_on(_best_fit(domain, count, len(main))):
                 return found
+            # 3. If these racks fail but the whole domain works, find the number of racks by bisection.
             if count < len(domain) and (found := attempt_on(domain)):
                 too_few, enough = count - 1, len(domain)
                 while enough - too_few > 1:

@@ -21,7 +21,7 @@ Member: TypeAlias = tuple[Pod, PodShape]
 
 
 class Misfit(msgspec.Struct):
-    """Members of one shape that did not fit, and why; `after` others had been placed before."""
+    """Members of one shape that did not fit, and why. `after` counts the members placed before them."""
 
     shape: PodShape
     diagnosis: Diagnosis
@@ -30,7 +30,7 @@ class Misfit(msgspec.Struct):
 
 
 class LeafResult(msgspec.Struct):
-    """How a PodGroup came out. `text` is empty on success, else its message without that of preemption.
+    """The result for a PodGroup. `text` is its message without the part about preemption; empty on success.
 
     `placed` are members with the rows of their nodes, in the order of the cycle; after a refusal they are not
     assumed any more. `untried` are the members that were not reached.
@@ -53,22 +53,24 @@ def run_leaf(
     bound: int,
     most: int | None = None,
 ) -> LeafResult:
-    """Try `members` in order; `bound` others of the group are on nodes already.
+    """Try `members` in order. `bound` other members of the group are on nodes already.
 
-    It stops as soon as the quorum check fails. Once it is met, it goes on until `most` are placed, or all. A
-    member takes its nominated node if it fits there. On success, the placed members stay assumed in `usage`.
+    The attempt stops as soon as the quorum check fails. Once `minimum` is met, it goes on until `most`
+    members are placed, or all were tried. On success, the placed members stay assumed in `usage`.
     """
     result = LeafResult(succeeded=False, scheduled=bound, remaining=len(members))
+    # 1. With too few Pods, the gang is refused before any node is evaluated.
     if quorum(minimum, bound, len(members)) is QuorumCheck.IMPOSSIBLE:
         result.text = texts.flagged(texts.minimum_not_satisfiable(minimum, bound, len(members)))
         result.untried = [pod for pod, _ in members]
         return result
     start = 0
     while start < len(members) and (most is None or len(result.placed) < most):
+        # 2. A member takes its nominated node if it fits there.
         if _take_nominated(usage, members[start], result):
             start += 1
             continue
-        # The next members of the same shape are placed together, up to one with a nominated node.
+        # 3. Consecutive members of one shape are placed together, up to a member with a nominated node.
         shape = members[start][1]
         end = start + 1
         while end < len(members) and members[end][1] is shape and members[end][0].nominated is None:
@@ -76,6 +78,7 @@ def run_leaf(
         if most is not None:
             end = min(end, start + most - len(result.placed))
         stopped_at = _try_run(usage, members[start:end], shape, minimum, result)
+        # 4. If the minimum is out of reach or a filter has failed, forget all assumed members.
         if stopped_at is not None:
             result.text = texts.minimum_not_satisfiable(minimum, result.scheduled, result.remaining)
             result.untried = [pod for pod, _ in members[start + stopped_at :]]
@@ -109,7 +112,7 @@ def _try_run(
 ) -> int | None:
     """Try members of one shape. If the quorum check or a filter fails, return how many were tried.
 
-    Once one of them does not fit, nothing changes any more, so those after it do not fit either.
+    A member that does not fit leaves the nodes unchanged, so the members after it do not fit either.
     """
     rows = place(usage, shape, len(run))
     result.placed.extend((pod, row) for (pod, _), row in zip(run, rows, strict=False))

@@ -10,15 +10,15 @@ from ganger.domain.state.objects import POD_GROUP, Group
 
 
 class GroupToTry(NamedTuple):
-    """A group, and what to try in it and below it.
+    """A group, with the members and child groups to try.
 
-    For a PodGroup, `members` are tried in order, and `bound` others are on nodes already; `running` says
-    where those are, if a topology constraint applies. `most` limits the members that are placed; in a
-    composite, the child groups that run, with those that are started.
+    For a PodGroup, `members` are tried in order, and `bound` other members are on nodes already; `running`
+    says where, if a topology constraint applies. `most` limits how many members are placed. In a composite,
+    it limits the child groups, both running and newly started.
 
-    Under the policy `gpu`, a group `prefers` one domain of the last of some labels; the others are the wider
-    levels. If it has `crews`, these are tried in its place: each is one of its members, with those that will
-    follow.
+    Under the policy `gpu`, `prefers` lists node labels from the widest level down: the group prefers one
+    domain of the last label. If the group has `crews`, they are tried in its place: each crew is one leader
+    with stand-ins for its followers.
     """
 
     group: Group
@@ -31,15 +31,15 @@ class GroupToTry(NamedTuple):
     crews: "tuple[GroupToTry, ...]" = ()
 
     def lean(self) -> "GroupToTry":
-        """The same, but each group below it gets only its minimum of members or groups."""
+        """A copy in which each descendant gets only its minimum of members or groups."""
         return self._replace(children=tuple(child.least() for child in self.children))
 
     def least(self) -> "GroupToTry":
-        """The same with only its own minimum, too."""
+        """Like `lean`, but the group itself also gets only its minimum."""
         return self.lean()._replace(most=max(self.group.min_count - self.bound, 0))
 
     def without_preferences(self) -> "GroupToTry":
-        """The same, but neither it nor a group below it prefers a rack."""
+        """A copy in which neither the group nor a descendant prefers a rack."""
         return self._replace(
             prefers=None, children=tuple(each.without_preferences() for each in self.children)
         )

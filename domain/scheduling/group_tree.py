@@ -1,8 +1,12 @@
 """Scheduling a tree of groups: each group all or nothing, in order, each within its topology domain.
 
-A group with a topology constraint must be tried in each domain, of which the best is kept. There are three
-ways to do that (`_choose`), with the same result: by numbers alone (`survey_domains`), in all domains at once
-(`place_in_all_domains`), or, where members or rules are of many kinds, one domain after the other.
+The attempt is a recursion. `_run` chooses the nodes that a group may use, and `_try` places its members, or
+calls `_run` for its children. After a success the members stay assumed in the node usage, so the next group
+sees what is left. After a refusal the node usage is as it was before.
+
+A group with a topology constraint must be tried in each domain, and the best domain is kept. There are three
+ways to do that (`_choose`), with the same result: by counting (`survey_domains`), in all domains at once
+(`place_in_all_domains`), or, where members or rules are of many kinds, in one domain after the other.
 
 Source: kube-scheduler 1.37, PodGroup scheduling cycle, with the texts of 1.38 for composites; KEP-6012,
 KEP-5732.
@@ -36,7 +40,7 @@ from ganger.domain.state.objects import Pod
 
 
 class GroupStatus(enum.Enum):
-    """How a group came out; the values are those of its finding."""
+    """The result for a group. The values are those of `GroupFinding.status`."""
 
     SUCCESS = "Success"
     UNSCHEDULABLE = "Unschedulable"
@@ -54,11 +58,11 @@ class Placed(NamedTuple):
 
 
 class GroupOutcome(msgspec.Struct):
-    """How a group came out. `text` is empty on success, else its message without that of preemption.
+    """The result for a group. `text` is its message without the part about preemption; empty on success.
 
-    `scheduled` and `remaining` are the numbers of the last quorum check. `placed` are the members in it and
-    below it that got a node, in the order of the cycle; after a refusal they are not assumed any more.
-    `misfits` and `untried` are about a PodGroup's own members. `domain` and `placements` are as in
+    `scheduled` and `remaining` are the numbers of the last quorum check. `placed` are the members of the
+    group and its descendants that got a node, in the order of the cycle; after a refusal they are not assumed
+    any more. `misfits` and `untried` are about a PodGroup's own members. `domain` and `placements` are as in
     GroupFinding.
     """
 
@@ -74,15 +78,15 @@ class GroupOutcome(msgspec.Struct):
     domain: str | None = None
     placements: tuple[PlacementFinding, ...] = ()
     refused_with: str | None = None
-    """The subject of the group above from which it has its status; None if that is its own."""
+    """The subject of the ancestor from which the group inherits its status; None if the status is its own."""
     broken: Rule | None = None
-    """The rule that it or a group below it breaks, if it is an error by itself."""
+    """The rule that the group or a descendant breaks, if its error is not inherited."""
     lean: bool = False
     """For a root: whether each group got its minimum before any got more."""
 
     @property
     def fault(self) -> Fault | None:
-        """What makes it an error; None if it is none."""
+        """The broken rule with its text; None if the group has no error of its own."""
         return None if self.broken is None else Fault(self.broken, self.text)
 
     @property
@@ -99,9 +103,8 @@ class GroupOutcome(msgspec.Struct):
 def run_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
     """Try the tree of `root` as a whole. On success, the placed members stay assumed in `usage`.
 
-    Each group gets all that fits before the next one is tried. If some group then fails and `lean` is set,
-    there is a second pass, in which each group gets only its minimum at first. It counts if more groups
-    start. A tree that succeeds without placing any Pod is refused, so that preemption is tried.
+    With `lean`, a greedy pass in which some group fails is followed by a lean pass (`_lean_if_better`). A
+    tree that succeeds without placing any Pod is refused, so that preemption is tried.
     """
     outcome = try_tree(root, usage, lean=lean)
     if outcome.succeeded and not outcome.placed:
@@ -111,18 +114,20 @@ def run_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> Group
 
 
 def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """The same without its two last steps: no status is passed down, and a tree can succeed without a Pod."""
+    """Like `run_tree`, but groups inherit no status, and a tree can succeed without placing a Pod."""
+    # 1. The greedy pass: each group gets all members that fit before the next group is tried.
     outcome = _run(root, usage, alone=root.is_leaf)
+    # 2. If a group failed, its siblings may have used the capacity for members beyond their minimum.
     if lean and not root.is_leaf and not all(each.succeeded for each in outcome.each()):
         outcome = _lean_if_better(root, usage, outcome)
+    # 3. The rack that one group prefers may be the only place for another group: try without preferences.
     has_preferences = any(each.prefers for child in root.children for each in child.each())
     if has_preferences and not all(each.succeeded for each in outcome.each()):
-        # The rack that one group prefers may be the only place for another.
         forget_assumed(outcome.placed if outcome.succeeded else (), usage)
-        plain = try_tree(root.without_preferences(), usage, lean=lean)
-        if _started(plain) > _started(outcome):
-            return plain
-        forget_assumed(plain.placed if plain.succeeded else (), usage)
+        no_preferences = try_tree(root.without_preferences(), usage, lean=lean)
+        if _started(no_preferences) > _started(outcome):
+            return no_preferences
+        forget_assumed(no_preferences.placed if no_preferences.succeeded else (), usage)
         _assume(outcome.placed if outcome.succeeded else (), usage)
     return outcome
 
@@ -131,17 +136,20 @@ def _lean_if_better(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) ->
     """The outcome of a second, lean pass if it starts more groups than `greedy`, else `greedy`."""
     if greedy.status is GroupStatus.ERROR:
         return greedy
+    # 1. Undo the greedy pass, and start as many groups as possible, each with only its minimum.
     if greedy.succeeded:
         forget_assumed(greedy.placed, usage)
     outcome = _run(root.lean(), usage)
     if outcome.succeeded:
         _start_rest(outcome, usage)
-    # An error in one group is an error of the whole tree, whatever the order in which groups are tried.
+    # 2. If more groups start, add the members beyond the minimum. An error in one group is an error of the
+    # whole tree, whatever the order in which groups are tried.
     if not _has_error(outcome) and _started(outcome) > _started(greedy):
         _place_rest(outcome, usage)
         if not _has_error(outcome):
             outcome.lean = True
             return outcome
+    # 3. Otherwise, undo the lean pass and restore the greedy pass.
     if outcome.succeeded:
         forget_assumed(outcome.placed, usage)
     if greedy.succeeded:
@@ -159,9 +167,11 @@ def _started(outcome: GroupOutcome) -> int:
 
 
 def _start_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
-    """Try the child groups beyond the minimum of a composite, each with its own minimum, then those of its
-    children. All stay in the domain of the composite. The placed members are assumed in `usage` and
-    returned."""
+    """Try the child groups beyond the minimum of each composite, each child with only its own minimum.
+
+    Parents come first, and children stay in the domain of their composite. The placed members are assumed in
+    `usage` and returned.
+    """
     if outcome.branch.is_leaf:
         return []
     inner = inside(outcome, usage)
@@ -181,7 +191,7 @@ def _start_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
 
 
 def inside(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
-    """The part of `usage` in the domain of `outcome`; `usage` itself if it has none."""
+    """The part of `usage` in the domain of `outcome`; `usage` itself if the group has no domain."""
     key = outcome.branch.group.topology_key
     if key is None or outcome.domain is None:
         return usage
@@ -189,12 +199,14 @@ def inside(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
 
 
 def _place_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
-    """Try the members beyond the minimum of each PodGroup that started, in the order of the tree and in the
-    domain of its groups. The placed members are assumed in `usage` and returned."""
+    """Try the members beyond the minimum of each PodGroup that started, in the order of the tree.
+
+    Members stay in the domain of their groups. The placed members are assumed in `usage` and returned.
+    """
     inner = inside(outcome, usage)
     if outcome.branch.is_leaf:
-        left = {pod.key for pod in outcome.untried}
-        rest = tuple(member for member in outcome.branch.members if member[0].key in left)
+        untried = {pod.key for pod in outcome.untried}
+        rest = tuple(member for member in outcome.branch.members if member[0].key in untried)
         bound = outcome.branch.bound + len(outcome.placed)
         more = _try_members(outcome.branch._replace(members=rest, bound=bound, most=None), inner)
         outcome.status, outcome.scheduled, outcome.remaining = more.status, more.scheduled, more.remaining
@@ -215,7 +227,7 @@ def fail_tree(root: GroupToTry, fault: Fault) -> GroupOutcome:
 
 
 def forget_assumed(placed: Sequence[Placed], usage: NodeUsage) -> None:
-    """Take `placed` members off their nodes in `usage`."""
+    """Take the `placed` members off their nodes in `usage`."""
     for _, shape, node in reversed(placed):
         usage.forget(usage.columns.row[node], shape)
 
@@ -226,7 +238,7 @@ def _assume(placed: Sequence[Placed], usage: NodeUsage) -> None:
 
 
 def _run(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupOutcome:
-    """Try one group on the nodes of `usage`; `alone` is a PodGroup without a tree.
+    """Try one group on the nodes of `usage`. `alone` means that it is a PodGroup without a parent.
 
     The message of a refusal mentions placements, unless the group is alone and has no constraint.
     """
@@ -241,7 +253,8 @@ def _run(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupO
 
 
 def _run_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alone: bool) -> GroupOutcome:
-    """Try a group as if it had no preference, then look for fewer domains of `key` with as many members."""
+    """Try a group that prefers one rack, which is a domain of the label `key`."""
+    # 1. Try the group without its preference, to learn how many members fit.
     plain = branch._replace(prefers=None)
     anywhere = _run(plain, usage, alone=alone)
     placed = anywhere.placed if anywhere.succeeded else []
@@ -250,6 +263,7 @@ def _run_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alon
     if anywhere.status is GroupStatus.ERROR or not members:
         return anywhere
 
+    # 2. Look for the fewest racks that take as many members. If that fails, keep the result of step 1.
     def attempt(inner: NodeUsage) -> GroupOutcome | None:
         tried = _run(plain, inner, alone=alone)
         return tried if tried.succeeded and len(tried.placed) >= len(placed) else None
@@ -275,24 +289,27 @@ def _try(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 
 
 def _try_crews(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
-    """All of them must fit. If they do, `placed` has the stand-ins too; a refusal names only real Pods."""
+    """Try each leader with stand-ins for its followers. All of these subgroups must fit.
+
+    On success, `placed` includes the stand-ins. A refusal names only real Pods.
+    """
     placed: list[Placed] = []
-    for crew in branch.crews:
-        outcome = _run(crew, usage, alone=True)
+    for subgroup in branch.crews:
+        outcome = _run(subgroup, usage, alone=True)
         if not outcome.succeeded:
             forget_assumed(placed, usage)
-            leader = crew.members[0][0]
-            misfits = [_as_leaders(each, crew) for each in outcome.misfits[-1:]]
+            leader = subgroup.members[0][0]
+            misfits = [_as_leaders(each, subgroup) for each in outcome.misfits[-1:]]
             untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
-            tried = branch._replace(group=crew.group) if outcome.placements else branch
+            tried = branch._replace(group=subgroup.group) if outcome.placements else branch
             return replace(outcome, branch=tried, placed=[], misfits=misfits, untried=untried)
         placed += outcome.placed
     return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
 
 
-def _as_leaders(misfit: Misfit, crew: GroupToTry) -> Misfit:
-    """Where a stand-in is refused, its leader's message says so."""
-    (leader, _), *followers = crew.members
+def _as_leaders(misfit: Misfit, subgroup: GroupToTry) -> Misfit:
+    """`misfit` as a refusal of the leader. If a stand-in did not fit, the message says so."""
+    (leader, _), *followers = subgroup.members
     diagnosis = misfit.diagnosis
     if misfit.pods[0] is not leader:
         text = f"no room for this pod and the {len(followers)} to be created after it: {diagnosis.message}"
@@ -320,15 +337,15 @@ def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 
 
 def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
-    """Try the children in order, each with what is free after those before it.
+    """Try the child groups in order, each on the capacity that the earlier children have left.
 
-    As with members, it goes on beyond the minimum, and stops as soon as the quorum check fails.
+    As with members, the attempt goes on beyond the minimum, and stops as soon as the quorum check fails.
     """
     minimum = branch.group.min_count
     outcome = GroupOutcome(branch, GroupStatus.SUCCESS, remaining=len(branch.children))
-    open_ = quorum(minimum, 0, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
+    can_succeed = quorum(minimum, 0, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
     for child, enough in branch.turns():
-        if not open_ or (enough is not None and outcome.scheduled >= enough):
+        if not can_succeed or (enough is not None and outcome.scheduled >= enough):
             outcome.children.append(_not_reached(child))
             continue
         result = _run(child, usage)
@@ -336,14 +353,14 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         if result.status is GroupStatus.ERROR:
             outcome.status, outcome.text = GroupStatus.ERROR, texts.child_error(result.text)
             outcome.broken = result.broken
-            open_ = False
+            can_succeed = False
             continue
         outcome.remaining -= 1
         if result.succeeded:
             outcome.scheduled += 1
             outcome.placed += result.placed
-        open_ = quorum(minimum, outcome.scheduled, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
-    if not open_:
+        can_succeed = quorum(minimum, outcome.scheduled, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
+    if not can_succeed:
         if outcome.status is not GroupStatus.ERROR:
             outcome.status = GroupStatus.UNSCHEDULABLE
             outcome.text = texts.groups_not_satisfiable(minimum, outcome.scheduled, outcome.remaining)
@@ -358,7 +375,7 @@ def _failed(branch: GroupToTry, fault: Fault) -> GroupOutcome:
 
 
 def _filter_failed(branch: GroupToTry, misfit: Misfit) -> GroupOutcome:
-    """The Pod on which a filter has failed gets that error, all other members the error of the group."""
+    """The Pod on which a filter has failed gets the filter's error. The others get the error of the group."""
     outcome = _failed(branch, Fault(Rule.FILTER, texts.member_error(misfit.diagnosis.message)))
     outcome.misfits = [misfit]
     outcome.untried = [pod for pod in outcome.untried if pod not in misfit.pods]
@@ -380,9 +397,9 @@ def _not_reached(
 
 
 def _pass_down(outcome: GroupOutcome, cause: GroupOutcome | None) -> None:
-    """If `outcome` failed, pass its status to the groups below it that did not fail by themselves.
+    """If `outcome` failed, pass its status to the descendants that did not fail by themselves.
 
-    `cause` is the group above from which `outcome` has its status; None if that is its own.
+    `cause` is the ancestor from which `outcome` inherits its status; None if the status is its own.
     """
     above = outcome if cause is None else cause
     for child in outcome.children:
@@ -399,7 +416,7 @@ def _pass_down(outcome: GroupOutcome, cause: GroupOutcome | None) -> None:
 
 
 class _Trial(NamedTuple):
-    """How a group came out in the domain `name`, and the `usage` of its nodes afterwards."""
+    """The `outcome` of a group in the domain `name`, and the `usage` of the domain's nodes afterwards."""
 
     name: str
     usage: NodeUsage
@@ -407,9 +424,9 @@ class _Trial(NamedTuple):
 
 
 def _choose(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
-    """Try a group in each domain that its constraint allows, and keep the best one.
+    """Try a group in each domain that its constraint allows, and keep the best domain.
 
-    Nominated nodes do not decide the domain: a better one may be free since the preemption.
+    Nominated nodes do not decide the domain: a better domain may have become free since the preemption.
     """
     key = branch.group.topology_key
     assert key is not None
@@ -433,11 +450,12 @@ def _choose_by_trial(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Se
         trials[number] = _try_domain(branch, usage, key, number)
         if trials[number].outcome.status is GroupStatus.ERROR:
             return trials[number].outcome
-    good = {number: trial.outcome.placed for number, trial in trials.items() if trial.outcome.succeeded}
-    if good:
-        asked = np.array([_taken_by(placed, usage) for placed in good.values()]).T
-        best = best_domain(usage, key, list(good), [len(placed) for placed in good.values()], asked)
+    fitting = {number: trial.outcome.placed for number, trial in trials.items() if trial.outcome.succeeded}
+    if fitting:
+        asked = np.array([_taken_by(placed, usage) for placed in fitting.values()]).T
+        best = best_domain(usage, key, list(fitting), [len(placed) for placed in fitting.values()], asked)
         return _adopt(trials[best], usage)
+    # The group fits in no domain: record what each domain lacks.
     return _refuse(
         trials[_reported(branch, usage, key, numbers)],
         tuple(
@@ -468,19 +486,19 @@ def _reported(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[
 
 
 def _decisive(refused: GroupOutcome) -> GroupOutcome:
-    """The group that made the quorum check of `refused` fail: one below it, or itself."""
+    """The group that made the quorum check of `refused` fail: a descendant, or the group itself."""
     below = [child for child in refused.children if child.status is GroupStatus.UNSCHEDULABLE]
     return _decisive(below[-1]) if below else refused
 
 
 def _choose_by_survey(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> GroupOutcome:
-    """`_choose_by_trial` by numbers: only the chosen domain is tried."""
+    """The result of `_choose_by_trial`, found by counting. Only one domain is really tried."""
     found = survey(branch, usage, key)
-    good = [number for number in numbers if found.tallies[number].succeeded]
-    if good:
-        placed = np.array([found.tallies[number].placed for number in good], dtype=np.int64)
+    fitting = [number for number in numbers if found.tallies[number].succeeded]
+    if fitting:
+        placed = np.array([found.tallies[number].placed for number in fitting], dtype=np.int64)
         asked = np.multiply.outer(usage.taken(found.shape), placed)
-        return _adopt(_try_domain(branch, usage, key, best_domain(usage, key, good, placed, asked)), usage)
+        return _adopt(_try_domain(branch, usage, key, best_domain(usage, key, fitting, placed, asked)), usage)
     shown = _reported(branch, usage, key, numbers)
     return _refuse(_try_domain(branch, usage, key, shown), shortfalls(branch, usage, found, numbers))
 
@@ -488,12 +506,12 @@ def _choose_by_survey(branch: GroupToTry, usage: NodeUsage, key: str, numbers: S
 def _choose_by_filling(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """`_choose_by_trial` in all domains at once. Each is tried only after a refusal, for its findings."""
+    """The result of `_choose_by_trial`, found in all domains at once. A refusal needs the single trials."""
     found = fill_domains(branch, usage, key)
-    good = [number for number in numbers if found.succeeded[number]]
-    if not good:
+    fitting = [number for number in numbers if found.succeeded[number]]
+    if not fitting:
         return _choose_by_trial(branch, usage, key, numbers)
-    best = best_domain(usage, key, good, found.placed[good], found.asked[:, good])
+    best = best_domain(usage, key, fitting, found.placed[fitting], found.asked[:, fitting])
     return _adopt(_try_domain(branch, usage, key, best), usage)
 
 
@@ -511,7 +529,7 @@ def _adopt(trial: _Trial, usage: NodeUsage) -> GroupOutcome:
 
 
 def _refuse(shown: _Trial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
-    """The outcome if the group fits in no domain; its message is about the one in `shown`."""
+    """The outcome if the group fits in no domain. Its message is about the domain of `shown`."""
     outcome = shown.outcome
     outcome.text = texts.no_placement(len(findings), outcome.text)
     outcome.domain, outcome.placements = shown.name, findings

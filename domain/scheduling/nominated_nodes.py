@@ -1,6 +1,6 @@
 """Nominated nodes: where preemption made room for a Pod, which takes its node in a later cycle.
 
-Until then, the resources are reserved from Pods of a lower priority.
+Until then, other Pods of the same or a lower priority cannot use those resources.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -45,7 +45,7 @@ def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> Nod
 
 
 def reserving(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
-    """The nominated Pods whose room `own` Pods of `priority` must leave free."""
+    """The nominated Pods whose capacity `own` Pods of `priority` must leave free."""
     mine = {pod.key for pod in own}
     for key in state.nominated:
         pod = state.pods[key]

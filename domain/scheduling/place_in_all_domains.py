@@ -1,7 +1,7 @@
 """Trying all domains of a label at once, for a PodGroup whose members differ in shape.
 
 To try one domain after the other costs a pass over the members for each. But domains have no node in common.
-So one node usage can hold the members that are placed in all of them, and each step assumes the next member
+So one node usage can have the members that are placed in all of them, and each step assumes the next member
 on the best node of *every* domain. The result in each domain is that of trying it alone, as long as scores
 depend on the resources of each node only (`can_fill_domains`).
 """

@@ -1,4 +1,4 @@
-"""A policy: all that the cycle and preemption leave open. `policies.policy_of` gives that of a State."""
+"""A policy: the choices that the cycle and preemption leave open. See `policies.policy_of`."""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
@@ -39,16 +39,16 @@ class Policy(Protocol):
         """The attempt to log next; None if there is none at `now`."""
 
     def next_due(self, now: int, attempt: Attempt) -> int | None:
-        """The earliest moment at which there may be a decision without a new event. It can be in the past."""
+        """The earliest time at which there may be a decision without a new event. It can be in the past."""
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         """`tree`, prepared for an attempt. `members` are the pending Pods of all its PodGroups."""
 
     def reservations(self, now: int) -> Sequence[Reservation]:
-        """All room that is reserved for gangs, apart from nominated nodes."""
+        """All capacity that is reserved for gangs, apart from nominated nodes."""
 
     def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
-        """The node usage in which `entity` is tried with its `own` Pods. Room for others counts as used."""
+        """The node usage for `entity` and its `own` Pods. Capacity reserved for others counts as used."""
 
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""
@@ -60,4 +60,4 @@ class Policy(Protocol):
         """Those of `nodes` on which a single Pod fits if it evicts some of `units`."""
 
     def is_released(self, victim: Pod, now: int) -> bool:
-        """Whether `victim` goes because its gang is below its minimum, and not for its priority alone."""
+        """Whether `victim` is evicted because its gang is below its minimum, not for its priority alone."""

@@ -1,9 +1,9 @@
 """Preemption: which Pods to evict so that a Pod or a group fits.
 
-For a group, all units of lower priority are removed, the whole group is tried again, and the units that are
-not in its way can stay (`reprieve`). For a single Pod, the same is done on each node that preemption can
-help, and the node with the least important victims is taken. The policy `gpu` chooses in another way
-(`gpu/fewest_victims`).
+Victims are chosen in units: Pods that are evicted together (`victims`). For a group, all units of lower
+priority are removed, the whole group is tried again, and the units that are not in its way can stay
+(`reprieve`). For a single Pod, the same is done on each node where preemption can help, and the node with the
+least important victims is taken. The policy `gpu` chooses in another way (`gpu/fewest_victims`).
 
 Sources: kube-scheduler 1.37, framework/preemption and DefaultPreemption; KEP-5710.
 """
@@ -52,9 +52,9 @@ _SHIFT = 2**31
 class PreemptionResult(msgspec.Struct, frozen=True):
     """What preemption found for a refused entity.
 
-    If it `waits`, it fits once `victims` have ended; those that are not being deleted yet must be evicted.
-    `fault` is set if the rerun ended in an error. `nominations` are the new nominated nodes by Pod; None
-    means that they stay as they are.
+    If the entity `waits`, it fits once `victims` have ended; victims that are not being deleted yet must be
+    evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated nodes by Pod;
+    None means that the nominations do not change.
     """
 
     text: str
@@ -72,7 +72,7 @@ class PreemptionResult(msgspec.Struct, frozen=True):
 class Rerun(msgspec.Struct, frozen=True):
     """The result of trying a group again without the units of lower priority.
 
-    It has `succeeded` if it placed a Pod; else `text` says why not, and `fault` is set if that is an error.
+    The rerun has `succeeded` if it placed a Pod; else `text` says why not, and `fault` is set after an error.
     `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are not
     assumed any more. Only a success has an `outcome`.
     """
@@ -85,7 +85,7 @@ class Rerun(msgspec.Struct, frozen=True):
 
 
 class ClearedGroup(NamedTuple):
-    """A group with its `pods`, whose `rerun` has succeeded in `usage`, which has none of the `units`."""
+    """A group whose `rerun` has succeeded in `usage`, from which all evictable `units` were removed."""
 
     entity: Entity
     pods: Sequence[Pod]
@@ -112,19 +112,22 @@ def preempt_for_group(
 ) -> PreemptionResult:
     """Preemption for a refused group.
 
-    `members` are those that were in the attempt, in order. `again` tries the group in another node usage.
+    `members` are the Pods of the attempt, in order. `again` tries the group in another node usage.
     """
     state = policy.state
     pods, root = [pod for pod, _ in members], state.group_of(entity.name)
     assert root is not None
-    # A gang of another system has no policy of its own. Where ganger evicts for it, each Pod can forbid that.
-    asked = pods if root.foreign and state.schedules else ()
-    never = "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in asked))
+    # 1. Check that the group may evict. A gang of another system has no preemptionPolicy of its own, so in a
+    # real cluster each of its Pods can forbid preemption. Even then, `gpu/release` may offer victims.
+    deciding_pods = pods if root.foreign and state.schedules else ()
+    never = "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in deciding_pods))
     if never and not policy.evictable(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
+    # 2. While earlier victims are still terminating on the nominated nodes, wait and evict no more.
     nodes = {pod.nominated for pod in pods if pod.nominated is not None}
     if ending := _ending_on(policy, nodes, root.priority):
         return PreemptionResult(texts.ONGOING, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
+    # 3. Remove all evictable units, and try the group again. If it still fails, preemption cannot help.
     units = policy.evictable(entity, now, may_preempt=not never)
     if not units:
         return PreemptionResult(texts.NO_VICTIMS)
@@ -133,6 +136,7 @@ def preempt_for_group(
     rerun = again(usage)
     if not rerun.succeeded:
         return PreemptionResult(rerun.text, fault=rerun.fault)
+    # 4. The policy chooses the victims among these units, and the nodes to nominate.
     chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, again), now)
     victims = _pods_of(chosen.victims)
     return PreemptionResult(
@@ -158,17 +162,21 @@ def reprieve_around(state: State, group: ClearedGroup) -> Choice:
 def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
     pod = policy.state.pods[entity.key]
     spec, never = pod.spec, pod.spec.preemption_policy == "Never"
+    # 1. Check that the Pod may evict.
     if never and not policy.evictable(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER, nominations=None)
+    # 2. While earlier victims are still terminating on the nominated node, wait and evict no more.
     if pod.nominated in diagnosis.resolvable and (
         ending := _ending_on(policy, {pod.nominated}, spec.priority)
     ):
         return PreemptionResult(texts.VICTIM_ENDS, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
+    # 3. Find the victims on each node where preemption can help.
     units = policy.evictable(entity, now, may_preempt=not never)
     candidates, refusals = policy.nodes_for_pod(entity, units, diagnosis.resolvable, now)
     if not candidates:
         looked_at = len(units_by_node(units, diagnosis.resolvable))
         return PreemptionResult(_no_candidate(refusals, diagnosis, looked_at))
+    # 4. Nominate the node whose victims rank best.
     best = min(candidates, key=lambda each: each.order())
     victims = _pods_of(best.victims)
     return PreemptionResult(
@@ -182,7 +190,7 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
 def candidates_for_pod(
     policy: Policy, entity: Entity, on_node: "OnNode", now: int, order: SparingOrder | None = None
 ) -> Candidates:
-    """Each node of `on_node` is tried without its units, which are then reprieved."""
+    """Try the Pod on each node of `on_node` without that node's units, then reprieve what can stay."""
     if not on_node:
         return [], Counter()
     state = policy.state
@@ -199,7 +207,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
     node: str
     victims: list[DisruptionUnit]
     broken: int
-    """How many Pods of the victims break a budget."""
+    """How many Pods of the victims violate a PodDisruptionBudget."""
     compared: ClassVar[tuple[str, ...]] = (
         "more victims violate a PodDisruptionBudget",
         "the most important victim has a higher priority",
@@ -239,7 +247,7 @@ def _at_once(
 ) -> Candidates:
     """`candidates_for_pod` where no rules about other Pods apply.
 
-    What is removed from one node then makes no difference to another one. So the units are removed from all
+    Removing Pods from one node then makes no difference to other nodes. So the units are removed from all
     nodes at once, and the filters run once.
     """
     remove_units(
@@ -247,20 +255,20 @@ def _at_once(
     )
     evaluation = evaluate(usage, shape)
     names = usage.names
-    helped = [row for row in np.flatnonzero(evaluation.feasible).tolist() if names[row] in on_node]
-    preemptor_nodes = PreemptorNodes(usage, [(shape, row) for row in helped])
+    feasible_rows = [row for row in np.flatnonzero(evaluation.feasible).tolist() if names[row] in on_node]
+    preemptor_nodes = PreemptorNodes(usage, [(shape, row) for row in feasible_rows])
     allowed = allowances(state)
     candidates = []
-    for row in helped:
-        here, units = names[row], on_node[names[row]]
+    for row in feasible_rows:
+        node, units = names[row], on_node[names[row]]
 
-        def can_stay(unit: DisruptionUnit, here: str = here, row: int = row) -> bool:
+        def can_stay(unit: DisruptionUnit, node: str = node, row: int = row) -> bool:
             return preemptor_nodes.add_if_fits(
-                [(pod.spec.shape, row) for pod in unit.pods if pod.node == here]
+                [(pod.spec.shape, row) for pod in unit.pods if pod.node == node]
             )
 
         broken = violating(allowed, units)
-        candidates.append(NodeWithVictims.of(here, choose_victims(units, broken, can_stay, order), broken))
+        candidates.append(NodeWithVictims.of(node, choose_victims(units, broken, can_stay, order), broken))
     looked_at = np.array([name in on_node for name in names], dtype=np.bool_)
     return candidates, _refusals(evaluation, looked_at)
 
@@ -268,18 +276,18 @@ def _at_once(
 def _node_by_node(
     state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode, order: SparingOrder | None
 ) -> Candidates:
-    """The same where rules about other Pods or claims apply: units are removed from one node at a time."""
+    """`candidates_for_pod` with rules about other Pods or claims: it clears one node at a time."""
     rules = shape.peer is not None
     candidates = []
     refusals = Counter[str]()
     allowed = allowances(state)
-    for here, units in sorted(on_node.items()):
-        row = usage.columns.row[here]
+    for node, units in sorted(on_node.items()):
+        row = usage.columns.row[node]
         remove_units(state, usage, units, rules=rules)
         if fits(usage, shape, row):
             broken = violating(allowed, units)
             victims = find_victims(state, usage, units, broken, [(shape, row)], rules=rules, order=order)
-            candidates.append(NodeWithVictims.of(here, victims, broken))
+            candidates.append(NodeWithVictims.of(node, victims, broken))
         else:
             looked_at = np.arange(len(usage)) == row
             refusals += _refusals(evaluate(usage, shape), looked_at)

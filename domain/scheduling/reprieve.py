@@ -271,9 +271,8 @@ def find_victims(
 ) -> list[DisruptionUnit]:
     """Which of `units` cannot stay beside the preemptor's Pods, which are `placed`: the most important first.
 
-    `usage` has neither the units nor these Pods, and is the same afterwards. `broken` names the units that
-    would break a budget, `rules` is whether rules about other Pods apply. No unit can stay if the preemptor's
-    Pods do not fit all at once; that happens, since Pods of a PodGroup that failed count as placed, too.
+    `usage` has neither the units nor these Pods, and is unchanged afterwards. `broken` names the units that
+    would violate a budget. `rules` is whether rules about other Pods apply.
     """
     claims = None
     if usage.claims is not None:
@@ -281,6 +280,8 @@ def find_victims(
         placed = [(shape.without_claims, row) for shape, row in placed]
     nodes = PreemptorNodes(usage, placed)
     peers = PreemptorPods(usage, placed) if rules else None
+    # 1. No unit can stay if the preemptor's Pods do not fit all at once. That can happen, since the Pods of a
+    # PodGroup that failed count as placed, too.
     if not nodes.fits_all() or (peers is not None and not peers.all_fit()):
         return sorted(units, key=DisruptionUnit.importance)
     affected = set() if peers is None else _seen_by_rules(state, units, peers)
@@ -294,15 +295,17 @@ def find_victims(
         nodes.remove(pods)
         return False
 
-    near = [
+    # 2. Only units that share a node, a rule or a volume with the preemptor can be in its way.
+    relevant = [
         unit
         for unit in units
         if nodes.has_pod_of(unit)
         or (affected and unit.name in affected)
         or (claims and claims.affected_by(unit))
     ]
+    # 3. Add these units back one by one. A unit is a victim if the preemptor would not fit beside it.
     victims = choose_victims(
-        near, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
+        relevant, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
     )
     if peers is not None:
         peers.remove_others()
@@ -319,7 +322,7 @@ def choose_victims(
     can_stay: Callable[[DisruptionUnit], bool],
     order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
-    """Which of `units` cannot stay, the most important first. `can_stay` is asked about one after the other.
+    """Which of `units` cannot stay, the most important first. `can_stay` is called once for each unit.
 
     Without an `order`, units that would break a budget (`broken`) come first, then the more important ones.
     """

@@ -44,7 +44,7 @@ def shortfall(
 def shortfalls(
     branch: GroupToTry, usage: NodeUsage, found: Survey, numbers: Sequence[int]
 ) -> tuple[PlacementFinding, ...]:
-    """The same for the domains `numbers` of the survey `found`, if `branch` fits in none."""
+    """The `shortfall` of each of the domains `numbers` of the survey `found`, if `branch` fits in none."""
     nodes = found.domains.sums(np.ones(len(usage), dtype=np.int64)).tolist()
     reasons = _most_said(usage, found, nodes)
     resources = _resources_by_reason(found.shape)

@@ -22,7 +22,7 @@ _node = attrgetter("node")
 
 
 class UnitKind(enum.IntEnum):
-    """What a unit belongs to. Of equal priority, the smaller number is more important."""
+    """What a unit belongs to. Between units of equal priority, the smaller number is more important."""
 
     COMPOSITE = 0
     GROUP = 1
@@ -30,7 +30,7 @@ class UnitKind(enum.IntEnum):
 
 
 class DisruptionUnit(NamedTuple):
-    """`pods`, oldest first, all on nodes. `priority` is that of their root group, if they have one."""
+    """Pods on nodes that are evicted together, oldest first. Members have their root's `priority`."""
 
     kind: UnitKind
     priority: int
@@ -43,7 +43,7 @@ class DisruptionUnit(NamedTuple):
 
     @property
     def started_us(self) -> int:
-        """When the first of its Pods started; later than any moment if none has."""
+        """When the first of its Pods started; later than any real time if no Pod has started."""
         return min(map(_started, self.pods))
 
     def is_on(self, nodes: AbstractSet[str]) -> bool:
@@ -58,8 +58,8 @@ class DisruptionUnit(NamedTuple):
 def units_below(state: State, priority: int) -> list[DisruptionUnit]:
     """All units that a preemptor of `priority` may evict, in any order.
 
-    Pods that are being deleted are among them: they free their nodes in any case. Pods on nodes that do not
-    exist are not, nor is a unit with a Pod of another scheduler that may not be evicted.
+    Pods that are being deleted are included: they free their nodes in any case. Left out are Pods on nodes
+    that do not exist, and units with another scheduler's Pod that ganger may not evict.
     """
     lowest = min((*state.bound_priorities, *state.group_priorities), default=priority)
     if lowest >= priority:
@@ -86,27 +86,27 @@ def subject_of(state: State, unit: DisruptionUnit) -> str:
 
 
 def allowances(state: State) -> Allowances:
-    """What every budget allows."""
+    """Each PodDisruptionBudget, with the number of disruptions that it still allows."""
     return [(budget, allowance(budget, state.pods)) for budget in state.budgets.values()]
 
 
 def violating(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str, int]:
-    """Which of `units` would break a budget if all of them were evicted, by name, and with how many Pods.
+    """For each unit, by name: how many of its Pods would violate a budget if all `units` were evicted.
 
-    The most important unit is evicted first. Each Pod takes one disruption from every budget that protects it
-    and does not count it as disrupted yet.
+    Units without a violation are left out. The most important unit is evicted first. Each Pod takes one
+    disruption from every budget that protects it and does not count it as disrupted yet.
     """
     if not allowed:
         return {}
     budgets = [budget for budget, _ in allowed]
-    left = {budget.key: disruptions for budget, disruptions in allowed}
+    disruptions_left = {budget.key: disruptions for budget, disruptions in allowed}
     broken: dict[str, int] = {}
     for unit in sorted(units, key=DisruptionUnit.importance):
         for pod in unit.pods:
             charged = [budget.key for budget in charged_budgets(budgets, pod)]
             for key in charged:
-                left[key] -= 1
-            if any(left[key] < 0 for key in charged):
+                disruptions_left[key] -= 1
+            if any(disruptions_left[key] < 0 for key in charged):
                 broken[unit.name] = broken.get(unit.name, 0) + 1
     return broken
 
@@ -119,17 +119,16 @@ def charged_budgets(budgets: Sequence[DisruptionBudget], pod: Pod) -> Iterator[D
 
 
 class _Rank(NamedTuple):
-    """What the groups above a Pod say about it: the `priority` of the root, and the highest group in
-    disruption mode `all`, if there is one."""
+    """The `priority` of a Pod's root group, and the highest group above the Pod in disruption mode `all`."""
 
     priority: int
     whole: Group | None
 
 
 def _rank(state: State, group: str) -> _Rank | None:
-    """The rank of the Pods that name the PodGroup `group`; None if it does not exist.
+    """The rank of the Pods that name the PodGroup `group`; None if the group does not exist.
 
-    If a group above is missing, the last one below it counts as the root.
+    If an ancestor is missing, the highest group below the gap counts as the root.
     """
     groups = state.root_of(group).groups
     if not groups:
@@ -139,9 +138,10 @@ def _rank(state: State, group: str) -> _Rank | None:
 
 
 def _units(state: State, below: int) -> Iterator[DisruptionUnit]:
+    """The units with a priority less than `below`. A group in disruption mode `all` is one unit."""
     nodes = state.node_records
     ranks: dict[str | None, _Rank | None] = {None: None}
-    wholes: dict[str, tuple[Group, int]] = {}
+    whole_groups: dict[str, tuple[Group, int]] = {}
     for pod in state.pods.values():
         if pod.node not in nodes or pod.phase in TERMINAL_PHASES:
             continue
@@ -152,10 +152,10 @@ def _units(state: State, below: int) -> Iterator[DisruptionUnit]:
         if priority >= below:
             continue
         if rank is not None and rank.whole is not None:
-            wholes[rank.whole.subject] = (rank.whole, priority)
+            whole_groups[rank.whole.subject] = (rank.whole, priority)
         else:
             yield DisruptionUnit(UnitKind.POD if pod.group is None else UnitKind.GROUP, priority, (pod,))
-    yield from (whole_unit(state, group, priority) for group, priority in wholes.values())
+    yield from (whole_unit(state, group, priority) for group, priority in whole_groups.values())
 
 
 def whole_unit(state: State, group: Group, priority: int) -> DisruptionUnit:

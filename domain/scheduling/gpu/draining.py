@@ -1,7 +1,7 @@
-"""Which nodes will have room soonest for some Pods, if nothing new starts there.
+"""Which nodes will have capacity soonest for some Pods, if nothing new starts there.
 
-The Pods of a node are taken away in the order of their expected ends, until the node's share of the waiting
-Pods fits. The node is expected to have room when the last of these ends.
+The Pods of a node are removed in the order of their expected ends, until the node's share of the waiting Pods
+fits. The node is expected to be ready when the last of the removed Pods ends.
 """
 
 from bisect import bisect_left
@@ -33,7 +33,7 @@ HAS_ROOM: Final = -NEVER
 
 
 class Wanted(NamedTuple):
-    """The entity `gang` has needed room for so many `pods` of `shape` since `since_us`."""
+    """The entity `gang` has needed capacity for `pods` Pods of `shape` since `since_us`."""
 
     gang: str
     shape: PodShape
@@ -51,7 +51,7 @@ def by_count(state: State, shape: PodShape) -> PodShape:
 def soonest_for_shape(
     state: State, usage: NodeUsage, wanted: Wanted, domains: Iterable[Rows] | None = None
 ) -> list[NodeReservation]:
-    """Room for what is `wanted`, all in one of `domains`; empty if there would never be enough."""
+    """The capacity for the `wanted` Pods, all in one of `domains`; empty if there would never be enough."""
     return shares_for_shape(Forecast(state, state.at), usage, wanted, domains)[0]
 
 
@@ -62,21 +62,19 @@ def shares_for_shape(
     domains: Iterable[Rows] | None,
     among: Collection[str] | None = None,
 ) -> tuple[list[NodeReservation], int]:
-    """The same with its expected end. Nodes that are not `among` the given ones count only if they have room.
-
-    Of the nodes that have room no later than the last one needed, it takes those with the fewest free GPUs.
-    """
+    """Like `soonest_for_shape`, with the expected end. Nodes not in `among` count only if ready now."""
     shape = by_count(forecast.state, wanted.shape)
     ask = usage.ask(shape)
     if ask.unknown or not len(usage):
         return [], NEVER
+    # 1. Find how many Pods each node can take, and when it is expected to be ready.
     pods, ready = _ready(forecast, usage, wanted._replace(shape=shape))
     usable = eligibility(usage, shape).allowed & (pods > 0)
     if among is not None:
         usable &= usage.columns.mask(among) | (ready == HAS_ROOM)
     # Pods without GPUs keep off the nodes that have some, as when they are placed.
-    otherwise = np.zeros_like(pods) if ask.gpus else usage.columns.has_gpus.astype(np.int64)
-    free = sum((usage.free(column) for column, _ in ask.gpus), otherwise)
+    gpu_node_penalty = np.zeros_like(pods) if ask.gpus else usage.columns.has_gpus.astype(np.int64)
+    free = sum((usage.free(column) for column, _ in ask.gpus), gpu_node_penalty)
 
     def first_for_all(rows: Rows, key: Whole) -> Rows:
         ranked = rows[key.argsort(kind="stable")]
@@ -85,20 +83,24 @@ def shares_for_shape(
     choices = []
     for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
         if pods[rows].sum() >= wanted.pods:
+            # 2. In each domain, take the nodes that are ready first, until they can take all Pods.
             chosen = first_for_all(rows, ready[rows])
             end = int(ready[chosen[-1]])
+            # 3. If more nodes are ready by then, prefer the nodes with the fewest free GPUs.
             if len(in_time := rows[ready[rows] <= end]) > len(chosen):
                 just_taken = [_just_taken(forecast, usage.names[row], wanted) for row in in_time.tolist()]
                 chosen = first_for_all(in_time, free[in_time] + np.array(just_taken))
             choices.append((end, int(free[chosen].sum()), chosen.tolist()))
+    # 4. Take the domain that is ready first.
     end, _, best = min(choices, default=(NEVER, 0, []))
     return [NodeReservation(usage.names[row], wanted.shape, int(pods[row])) for row in best], end
 
 
 def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
-    """The GPUs of the Pods that have only just overtaken the gang on `node`.
+    """The GPUs of the Pods on `node` that were queued after the gang and have started within this second.
 
-    If these drew the hold to their node, it would give up an empty one for the next, and so all at once.
+    They count as free. Otherwise each new Pod would draw the hold to its node, and so release an empty node
+    for the next new Pod, until the gang had lost all its empty nodes at once.
     """
     moment = forecast.now - forecast.now % SECOND
     new = (each.pod for each in forecast.of_node(node).endings if each.since_us >= moment)
@@ -108,7 +110,7 @@ def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
 
 
 def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers]:
-    """For each node: its share of the gang, and when it is expected to have room for that."""
+    """For each node: how many of the gang's Pods it can take, and when it is expected to be ready."""
     state, now, columns = forecast.state, forecast.now, usage.columns
     asked = [(columns.column[PODS], 1), *usage.ask(wanted.shape).columns]
     named = tuple((columns.resources[column], amount) for column, amount in asked)
@@ -132,33 +134,35 @@ def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> tuple[Number
         table[:, row] = share, *times, *forecast.of_node(node)[1:3]
     changed.clear()
     known["free"] = free
+    # This is `Ending.expected_end`, for the last blocking Pod of every node at once.
     return pods, np.minimum(2 * now - since, deadline)
 
 
 def _share_of(
     endings: Sequence[Ending], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
 ) -> tuple[int, Ending | None]:
-    """How many Pods fit on a node after its `endings`, and the last of those that is in their way."""
-    rooms = [free]
+    """How many Pods fit on a node after all its `endings`, and the last ending that they must wait for."""
+    free_after = [free]
     for each in endings:
-        rooms.append(
-            [room + each.takes.get(name, 0) for room, (name, _) in zip(rooms[-1], asked, strict=True)]
+        free_after.append(
+            [room + each.takes.get(name, 0) for room, (name, _) in zip(free_after[-1], asked, strict=True)]
         )
     fitting = [
-        min(most, *(has // each for has, (_, each) in zip(room, asked, strict=True))) for room in rooms
+        min(most, *(has // each for has, (_, each) in zip(room, asked, strict=True))) for room in free_after
     ]
-    gone = fitting.index(fitting[-1])
-    return max(fitting[-1], 0), endings[gone - 1] if gone else None
+    endings_needed = fitting.index(fitting[-1])
+    return max(fitting[-1], 0), endings[endings_needed - 1] if endings_needed else None
 
 
 def places_for_tree(
     forecast: Forecast, usage: NodeUsage, gang: str, root: GroupToTry, among: Iterable[str], *, rules: bool
 ) -> tuple[list[Placed], int]:
-    """The same for any gang, by trying it: where it fits once the fewest Pods `among` these nodes have ended.
+    """Where any gang would fit first, and when. Only the Pods on the nodes `among` are expected to end.
 
-    `usage` is of no use afterwards.
+    The gang is tried with the filters. The call changes `usage`, which is of no use afterwards.
     """
     state, now = forecast.state, forecast.now
+    # 1. Sort the running Pods by their expected ends. Pods with the same end form one unit.
     others = [(each.expected_end(now), each.pod) for node in among for each in forecast.endings(node, gang)]
     others.sort(key=lambda each: (each[0], each[1].arrival))
     ends, ending, gone = [HAS_ROOM], [], 0
@@ -175,6 +179,7 @@ def places_for_tree(
         forget_assumed(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
+    # 2. If the gang fits without all units, find by bisection how many units must end.
     if not placed_without(len(ending)):
         return [], NEVER
     fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(placed_without(count)))
@@ -182,6 +187,6 @@ def places_for_tree(
 
 
 def in_the_way(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:
-    """For each node of `shares`, the Pods that must end before there is room; none if there is."""
+    """For each node of `shares`, the Pods that must end before the share is free; empty if it is free now."""
     found = Forecast(state, state.at).in_the_way(gang, shares)
     return {node: [state.pods[each.pod.key] for each in endings] for node, endings in found.items()}

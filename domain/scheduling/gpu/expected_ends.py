@@ -2,7 +2,7 @@
 
 Nobody knows when a job ends, but young jobs mostly end before old ones. So a Pod is expected to run as long
 again as it has run, but not past its deadline. That estimate moves with time, yet the order of the Pods on a
-node changes only when an estimate reaches a deadline. So each `NodeForecast` is kept until then.
+node changes only when an estimate reaches a deadline. So each `NodeForecast` is cached until then.
 """
 
 from collections.abc import Hashable, Iterable
@@ -31,7 +31,7 @@ class Ending(NamedTuple):
 
 
 class NodeForecast(NamedTuple):
-    """The Pods of a node that end by themselves, the soonest first. It is true between the two times."""
+    """The Pods of a node that end by themselves, the soonest first. Valid from `from_us` to `until_us`."""
 
     endings: list[Ending]
     from_us: int
@@ -42,7 +42,7 @@ class NodeForecast(NamedTuple):
 
 
 def ends_by_itself(pod: Pod) -> bool:
-    """A Pod of a DaemonSet or a Deployment does not, nor does a static Pod."""
+    """Whether `pod` is expected to end. Pods of a DaemonSet or a Deployment, and static Pods, run on."""
     return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
 
 
@@ -73,29 +73,30 @@ class Forecast:
         return found
 
     def endings(self, node: str, gang: str) -> list[Ending]:
-        """Those on `node`, but for the running members of the entity `gang`."""
+        """The endings on `node`, without the running members of the entity `gang`."""
         name, endings = self.state.entity_name, self.of_node(node).endings
         return [each for each in endings if not each.pod.group or each.pod.deletion or name(each.pod) != gang]
 
     def in_the_way(self, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Ending]]:
-        """For each node of `shares`, the Pods that must end before there is room; none if there is."""
+        """For each node of `shares`, the Pods that must end before the share is free; empty if it is now."""
         return {node: self._drain(node, gang, asked)[0] for node, asked in _asked(shares).items()}
 
     def will_have_room(self, gang: str, shares: Iterable[NodeReservation]) -> bool:
         return all(self._drain(node, gang, asked)[1] for node, asked in _asked(shares).items())
 
     def _drain(self, node: str, gang: str, asked: dict[str, int]) -> tuple[list[Ending], bool]:
+        """The Pods that must end before `asked` is free on `node`, and whether their ends free enough."""
         *_, free, drained = self.of_node(node)
         if (key := (gang, *asked.items())) in drained:
             return drained[key]
-        lacks = {name: amount - free[name] for name, amount in asked.items() if name in free}
-        found = []
+        missing = {name: amount - free[name] for name, amount in asked.items() if name in free}
+        blockers = []
         for each in self.endings(node, gang):
-            if any(amount > 0 and name in each.takes for name, amount in lacks.items()):
-                found.append(each)
-                lacks = {name: amount - each.takes.get(name, 0) for name, amount in lacks.items()}
+            if any(amount > 0 and name in each.takes for name, amount in missing.items()):
+                blockers.append(each)
+                missing = {name: amount - each.takes.get(name, 0) for name, amount in missing.items()}
         drained.clear()  # a node can outlast many gangs
-        drained[key] = found, all(amount <= 0 for amount in lacks.values())
+        drained[key] = blockers, all(amount <= 0 for amount in missing.values())
         return drained[key]
 
     def _make(self, node: str) -> NodeForecast:
@@ -107,6 +108,7 @@ class Forecast:
             takes = {name: int(amount) for name, amount in ((PODS, 1), *state.shape_of(pod).requests)}
             since = now if since is None else min(since, now)
             endings.append(Ending(pod, since, NEVER if deadline is None else deadline, takes))
+        # The order is valid until a deadline passes, or until some Pod's estimate reaches a deadline.
         for deadline in {each.deadline_us for each in endings} - {NEVER}:
             reached = ((deadline + each.since_us) // 2 for each in endings)
             until = min(until, deadline, *(at for at in reached if at >= now))
@@ -125,7 +127,7 @@ def _asked(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:
 
 
 def _since(pod: Pod) -> int | None:
-    """A Pod that hangs while it starts or stops ages too, so that no hold waits for it for ever."""
+    """When the age of `pod` begins. A Pod that hangs in starting or stopping ages too, so holds expire."""
     if pod.deletion is not None:
         return pod.deletion.at
     if pod.started_us is not None:

@@ -2,14 +2,14 @@
 
 Sets of victims are compared by their `Cost`. The best set is too costly to find, so the search has steps:
 
-1. The Pods that fit without any of the units are the goal. With fewer, the rest would evict again later.
-2. Only units up to a priority are considered, from the lowest priority on, until no budget is broken.
-3. `victim_plan` proposes victims by resources. If the filters refuse these, all units are victims at first.
-4. Victims are spared, the dearest first, until none can be. The preemptor may move to other nodes for that.
+1. The goal is to place the Pods that fit once all units are removed. A Pod left over would evict again later.
+2. A pool has the units up to some priority. Pools are tried from the lowest on, until no budget is violated.
+3. `victim_plan` proposes victims by resources. If the filters refuse that plan, the whole pool is taken.
+4. Victims are spared, the most costly first, until none can be. The preemptor may move to other nodes.
 
-A set counts only after a real attempt without it has reached the goal, and that attempt gives the nominated
-nodes. So the preemptor starts there when the victims have ended. A single Pod compares nodes instead of
-step 3, so that `why` can list them.
+A set counts only after a real attempt without those victims has reached the goal, and that attempt gives the
+nominated nodes. So the preemptor starts there when the victims have ended. A single Pod compares nodes
+instead of step 3, so that `why` can list the nodes.
 """
 
 from collections import Counter
@@ -39,7 +39,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 
 _MOST_PLACEMENTS = 50_000
-"""After it has tried so many Pods, sparing leaves the preemptor on its nodes. This bounds the time."""
+"""After trying this many Pods, the search stops moving the preemptor. This bounds the time."""
 
 
 class NodeWithCost(NodeWithVictims, frozen=True):
@@ -67,6 +67,7 @@ def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> Choice:
     search = _Search(policy, group.entity, group.pods, now, costs, attempt, goal.placed)
     planner = Planner(costs, search.resources, group.usage, goal.placed)
     found: list[tuple[Cost, list[int], Sequence[Placed]]] = []
+    # Steps 2 to 4 of the module. A higher priority is tried only if this pool fails or violates a budget.
     for pool in costs.pools():
         if search.accept(planner.victims(goal.branch, pool)):
             search.spare_each()
@@ -97,6 +98,7 @@ def nodes_for_pod(
 
     best: dict[str, NodeWithCost] = {}
     refusals = Counter[str]()
+    # 1. Find the cheapest victims on each node. A node is settled once its victims violate no budget.
     for pool in costs.pools():
         unsettled = nodes - {node for node, each in best.items() if not each.broken}
         on_node = units_by_node([costs.units[each] for each in pool], unsettled)
@@ -107,7 +109,7 @@ def nodes_for_pod(
     if not best:
         return [], refusals
 
-    # A gang that goes frees other nodes too, on which the Pod may need fewer victims.
+    # 2. Evicting a whole gang frees other nodes too, on which the Pod may need fewer victims.
     first = min(best.values(), key=NodeWithCost.order)
     ((pod, shape),) = shaped(policy.state, [policy.state.pods[entity.key]])
 
@@ -123,7 +125,7 @@ def nodes_for_pod(
 
 
 class _Search:
-    """`victims` without which an `attempt` has `placed` Pods like those of the `goal`."""
+    """The current `victims`. Without them, an `attempt` has `placed` Pods with the shapes of `goal`."""
 
     def __init__(
         self,
@@ -148,10 +150,10 @@ class _Search:
         self.placed = goal
         self._free: Free = {}
         self._surplus: list[int] = []
-        """For each demand, how many more Pods than needed have their resources without the victims."""
+        """For each demand: how many more Pods than needed fit by resources once the victims are gone."""
 
     def accept(self, victims: Collection[int] | None) -> bool:
-        """Make these the victims, with the rest of the gangs that they break, if the goal is reached then."""
+        """Adopt `victims` and the rest of each gang that they break, if the goal is then reached."""
         if victims is None:
             return False
         whole = self._costs.with_whole_gangs(victims)
@@ -166,7 +168,7 @@ class _Search:
         return True
 
     def spare_in_halves(self, victims: Sequence[int]) -> None:
-        """Spare most of very many `victims`, in their order, with few attempts."""
+        """Spare `victims` all at once, or else half by half. A long list then needs few attempts."""
         if not self._spare(victims) and len(victims) > 1:
             self.spare_in_halves(victims[: len(victims) // 2])
             self.spare_in_halves(victims[len(victims) // 2 :])
@@ -188,19 +190,21 @@ class _Search:
         if self._attempts_left <= 0:
             self._spare_around_the_preemptor()
 
-    def _spare(self, some: Collection[int]) -> bool:
-        some = self.victims.intersection(some)
+    def _spare(self, spared: Collection[int]) -> bool:
+        """Take `spared` out of the victims if the goal is still reached; return whether that was done."""
+        spared = self.victims.intersection(spared)
         # Most victims are needed for their resources, which is known without an attempt.
-        changed = self.resources.after(self._free, some, evicted=False)
+        changed = self.resources.after(self._free, spared, evicted=False)
         for demand, surplus in zip(self._demands, self._surplus, strict=True):
             if surplus + self.resources.gain(demand, self._free, changed) < 0:
                 return False
-        if self._attempts_left <= 0 or self._costs.with_whole_gangs(self.victims - some) == self.victims:
+        if self._attempts_left <= 0 or self._costs.with_whole_gangs(self.victims - spared) == self.victims:
             return False
         self._attempts_left -= 1
-        return self.accept(self.victims - some)
+        return self.accept(self.victims - spared)
 
     def _spare_around_the_preemptor(self) -> None:
+        """Reprieve victims as kube-scheduler does: with the preemptor's Pods fixed on their nodes."""
         usage, units = self._without(self.victims), self._costs.units
         placed = [(shape, usage.columns.row[node]) for _, shape, node in self.placed]
         chosen = [units[each] for each in self.victims]

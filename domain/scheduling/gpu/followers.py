@@ -1,7 +1,7 @@
-"""Followers: members that an operator makes only once their leader has a node, as for exclusive topology.
+"""Followers: members that an operator creates only once their leader has a node, as for exclusive topology.
 
-To wait for the whole gang would be to wait for ever. So the leaders are tried with stand-ins for the Pods
-that follow, and are bound if all of these fit. The room of the stand-ins is then kept (`kept_room`).
+The whole gang would never arrive. So each leader is tried with stand-ins for the Pods that follow, and the
+leaders are bound if all stand-ins fit. The capacity for the stand-ins is then reserved (`kept_room`).
 """
 
 from collections.abc import Sequence
@@ -29,14 +29,14 @@ def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> t
 
 
 def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
-    """The `pending` Pods of `group`, and those that are tried with them."""
+    """The `pending` Pods of `group`, and the stand-ins that are tried with them."""
     if group is None or not leaders_are_enough(state, group):
         return list(pending)
     return [pod for crew in leader_subgroups(state, group, shaped(state, pending)) for pod, _ in crew.members]
 
 
 def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
-    """No Pod can have its name. It has no claims, and its leader's labels and rules about other Pods."""
+    """A follower with its leader's labels and rules about other Pods, no claims, and an unused key."""
     spec = leader.spec
     if followers.spec is not None:
         spec = replace(spec, shape=replace(followers.spec.shape, peer=spec.shape.peer, spread=()))

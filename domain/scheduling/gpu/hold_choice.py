@@ -1,4 +1,4 @@
-"""The room that one gang would hold, and the way from the room in the log to shares of nodes."""
+"""Which capacity one gang would hold, and how a hold in the log becomes reservations on nodes."""
 
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -36,7 +36,7 @@ from ganger.domain.state.state import State
 
 
 class Choice(NamedTuple):
-    """`room` is sorted by node, and expected to be free at `end_us`."""
+    """The capacity to hold. `room` is sorted by node, and is expected to be free at `end_us`."""
 
     room: tuple[HeldRoom, ...]
     end_us: int
@@ -46,9 +46,9 @@ NO_ROOM: Final = Choice((), NEVER)
 
 
 class Candidate:
-    """A refused `entity`, which must leave the `kept` room alone.
+    """A refused `entity` that looks for nodes to hold. It may not use the capacity that is `kept`.
 
-    `eligible` are the nodes on which one of its Pods could be if they were empty.
+    `eligible` are the nodes that could take one of its Pods if they were empty.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
@@ -70,7 +70,7 @@ class Candidate:
             self.eligible |= mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
 
     def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":
-        """This entity with another forecast for the same nodes. None if its shapes may have changed."""
+        """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""
         if self._config is not forecast.state.config or not self._is_plain():
             return None
         other = copy(self)
@@ -82,7 +82,7 @@ class Candidate:
         return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
 
     def soonest(self, among: tuple[str, ...] | None = None) -> Choice:
-        """The room that is expected to be free first: on nodes `among` the given ones, or that have room."""
+        """The capacity expected to be free first. With `among`, other nodes count only if free now."""
         if among not in self._choices:
             self._choices[among] = self._choose(among)
         return self._choices[among]
@@ -91,13 +91,14 @@ class Candidate:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
         if not self.eligible.any() or (not entity.is_pod and _will_lack_pods(state, entity, pods)):
             return NO_ROOM
+        # 1. Leave out nominated and kept capacity, and GPUs that do not match the claims.
         usage = usage_with_nominated(state, entity.priority, pods)
         reserve(usage, self._kept)
         leave_out_gpus(usage, self._wrong_gpus)
         root = _to_try(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
         is_plain = root.is_leaf and len(plain) == 1 and not root.crews and not (key and root.bound)
-        # Where resources alone decide, counting is far faster than trying.
+        # 2. Where resources alone decide, count the Pods that fit on each node. That is far faster.
         if is_plain and not any(
             s.claimant or s.host_ports or topology_counts(usage, s) for s in self._shapes
         ):
@@ -107,12 +108,14 @@ class Candidate:
             shares, end = shares_for_shape(forecast, usage, wanted, rows, among)
             counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
             return Choice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
+        # 3. Otherwise, try the gang with the filters, without the Pods that are expected to end first.
         if usage.claims is not None and any(_is_counted(state, pod) for pod in pods):
             usage.claims.ignore(DynamicResources.name)
         rules = pod_rules_apply(state, pods)
         if among is None:
             among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
         placed, end = places_for_tree(forecast, usage, entity.name, root, among, rules=rules)
+        # 4. Count the placed Pods by node and shape. The log names a shape by the first Pod that has it.
         first = {state.shape_of(pod): pod.key for pod in sorted(pods, key=lambda pod: pod.key, reverse=True)}
         # The stand-in for a follower has the key of its leader, and a number.
         places = Counter(
@@ -128,7 +131,7 @@ class Candidate:
         return Choice(tuple(room), end)
 
     def is_as_good(self, held: Sequence[HeldRoom], choice: Choice) -> bool:
-        """Whether the room that is `held` serves as well as `choice`. If so, it does not change."""
+        """Whether the `held` capacity serves as well as `choice`. If so, the hold does not move."""
         forecast, name, rows = self._forecast, self._entity.name, self._forecast.state.nodes.arranged().row
         return (
             _totals(held) == _totals(choice.room)
@@ -143,7 +146,7 @@ def _totals(room: Iterable[HeldRoom]) -> Counter[tuple[str, bool]]:
 
 
 def endings_before(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> list[Ending]:
-    """All that is in the way of `room`."""
+    """The Pods that must end before `room` is free."""
     by_node = forecast.in_the_way(gang, shares_of(forecast.state, room))
     return [each for endings in by_node.values() for each in endings]
 
@@ -154,7 +157,7 @@ def end_of(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> int:
 
 
 def shares_of(state: State, room: Iterable[HeldRoom]) -> Iterator[NodeReservation]:
-    """Nodes and Pods that are gone are left out. The next decision then chooses the room again."""
+    """The reservations on nodes for a logged hold. Nodes and Pods that no longer exist are left out."""
     for each in room:
         if (pod := state.pods.get(each.pod)) is not None and each.node in state.nodes:
             group = state.groups.get(pod.group or "") if each.followers else None
@@ -170,7 +173,7 @@ def _is_counted(state: State, pod: Pod) -> bool:
 
 
 def _by_count(state: State, pods: Sequence[Pod]) -> list[Member]:
-    """`pods` with their shapes. Those that claim GPUs keep their claims only for the sake of volumes."""
+    """`pods` with their shapes, in which claimed GPUs are plain requests. Claims stay only for volumes."""
     return [
         (
             pod,
@@ -183,7 +186,7 @@ def _by_count(state: State, pods: Sequence[Pod]) -> list[Member]:
 
 
 def _to_try(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
-    """The least with which `entity` starts. A lone Pod is a gang of one."""
+    """The tree of `entity`, limited to the minimum with which it starts. A single Pod is a gang of one."""
     if not entity.is_pod:
         return branch_of(state, state.tree_of(entity), members, prepared).least()._replace(prefers=None)
     alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)

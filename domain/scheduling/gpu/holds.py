@@ -1,17 +1,22 @@
-"""Hold nodes: the oldest gang that has waited `holdAfter` keeps others off the nodes that it needs.
+"""Holds: the oldest gang that has waited `holdAfter` reserves the nodes that it needs, so that they drain.
 
-A hold is a logged decision. `State.holds` has what was decided, and all readers get that (`logged_holds`).
-`_Review` says what should be held, and `change_of_hold` logs the first difference with an attempt.
+A hold is a logged decision. `State.holds` has what was decided, and all readers use it (`logged_holds`).
+`_Review` computes what should be held, and `change_of_hold` logs the first difference with an attempt.
 
-The review takes the gangs by priority and age. Each does the first of these that applies:
+A hold leaves capacity idle, so a gang must earn it by waiting. The time that a gang has waited is its credit.
+A hold is "in time" if the credit is at least `holdFactor` times the expected time until the nodes are free.
 
-1. It stays on its nodes, or trades them for nodes that have room now, if the time since it could first hold
-   is at least `holdFactor` times what the hold is expected to take. So it cannot follow new jobs for ever.
-2. It chooses among all nodes, if it has waited at least `holdFactor` times that long.
-3. It passes its turn on. Otherwise a later gang holds only if no node is eligible for both.
+The review takes the gangs by priority and age. For each gang, the first of these rules applies:
 
-Expected ends move with the clock. So that no hold is logged again merely for that, a review sees the State at
-the time of its last event, or at the last of the review's own timers that has passed since.
+1. The gang keeps its nodes, or trades them for nodes that are free now, if that hold is in time. Here the
+   credit counts from when the gang could first hold, so that it cannot wait behind new jobs for ever.
+2. The gang chooses among all nodes, if that hold is in time by all of its credit.
+3. The gang holds nothing, and the next gang gets its turn.
+
+Two gangs hold at once only if no node is eligible for both.
+
+Expected ends move with the clock, which alone must not cause a new hold in the log. So a review sees the
+State at the time of its last event, or at the last of the review's own timers that has passed since.
 """
 
 import enum
@@ -49,9 +54,10 @@ class Obstacle(enum.StrEnum):
 
 
 class NoHold(NamedTuple):
-    """Why a gang holds nothing. It may hold from about `until_us`; with None, time alone does not help.
+    """Why a gang holds no nodes. It may hold from about `until_us`; with None, time alone does not help.
 
-    `holder` is the entity that holds in its place. `expected_end_us` is that of a hold that takes too long.
+    `holder` is the entity that holds nodes instead. `expected_end_us` is the end of a hold that would take
+    too long.
     """
 
     reason: Obstacle
@@ -64,12 +70,14 @@ class NoHold(NamedTuple):
 
 
 def logged_holds(state: State) -> Iterator[Reservation]:
-    """For the more important gangs first."""
+    """The holds in the log as reservations, by the priority and age of their gangs."""
     for entity in sorted((state.queue.entities[name] for name in state.holds), key=_turn):
         held = state.holds[entity.name]
         if shares := tuple(shares_of(state, held.room)):
-            way = Forecast(state, state.at).in_the_way(entity.name, shares).values()
-            end = max((each.expected_end(state.at) for some in way for each in some), default=state.at)
+            blockers = Forecast(state, state.at).in_the_way(entity.name, shares).values()
+            end = max(
+                (each.expected_end(state.at) for on_node in blockers for each in on_node), default=state.at
+            )
             hold = Reservation(entity.name, entity.priority, Purpose.LONG_WAIT, shares, entity.timestamp)
             yield hold._replace(held_since_us=held.since_us, expected_end_us=end)
 
@@ -78,7 +86,7 @@ def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool
     """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
     assert state.policy is not None
     if _turn(entity) < _turn(state.queue.entities[hold.entity]) and _may_hold(state.policy, entity, now):
-        return True  # it has only passed its turn on
+        return True  # the entity is ahead of the holder, and has only let it go first
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
     return may_backfill(state, pods, hold, now) or _serve_the_way(state, pods, hold)
 
@@ -91,10 +99,10 @@ def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, no
 
 
 def _serve_the_way(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
-    """Whether Pods in the way of `hold` own all `pods`. A driver would not end without its executors."""
+    """Whether all `pods` are owned by Pods that block `hold`. A driver cannot end without its executors."""
     if not pods or any(pod.owner is None for pod in pods):
         return False
-    owners = {pod.uid for some in in_the_way(state, hold.entity, hold.shares).values() for pod in some}
+    owners = {pod.uid for on_node in in_the_way(state, hold.entity, hold.shares).values() for pod in on_node}
     return all(pod.owner in owners for pod in pods)
 
 
@@ -102,13 +110,15 @@ def _serve_the_way(state: State, pods: Sequence[Pod], hold: Reservation) -> bool
 
 
 def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
-    """The decision that brings one hold up to date; None if all are. The attempt may also start the gang."""
+    """The decision that brings one hold up to date; None if all holds are. It may start the gang instead."""
     review = _review_at(state, now)
     for name, choice in review.changes():
+        # 1. Try the gang first. If it starts, preempts or has an error, that attempt is the decision.
         decision = attempt(state.queue.entities[name])
         if decision.attempt.outcome != "unschedulable":
             return decision
-        # Free room that a filter refuses for a reason of its own would be held in vain.
+        # 2. Otherwise, add the change of the hold. It ends if the review chose no nodes, or only free nodes:
+        # a filter has just refused the gang there, so holding them would not help.
         if choice is None or choice.end_us == HAS_ROOM:
             if name not in state.holds:
                 continue
@@ -120,12 +130,12 @@ def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
 
 
 def next_review(state: State, now: int) -> int | None:
-    """The first moment after `now` at which a hold may begin or run out by time alone."""
+    """The first time after `now` at which a hold may begin or expire without an event."""
     return _review_at(state, now).timer
 
 
 def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
-    """None if the refused `entity` holds nodes, is about to, or needs no hold: it runs, or has its room."""
+    """Why the refused `entity` holds no nodes; None if it holds some, is about to, or needs no hold."""
     if state.policy is None or (begin := begin_of_hold(state.policy, entity)) is None:
         return NoHold(Obstacle.OFF)
     review = _review_at(state, now)
@@ -144,7 +154,7 @@ def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
 
 
 def fits_when_others_end(state: State, entity: Entity) -> bool:
-    """Whether there are nodes that `entity` could hold, were it the only one."""
+    """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
     return bool(Candidate(Forecast(state, state.at), entity).soonest().room)
 
 
@@ -168,6 +178,7 @@ def _turn(entity: Entity) -> tuple[int, int, int]:
 
 
 def _review_at(state: State, now: int) -> "_Review":
+    """The review that is valid at `now`: as of the last event, or of the last timer that has passed since."""
     reviews = state.remembered(_review_at, state.position, lambda: [_Review(state, state.at)])
     while reviews[-1].now < now and (timer := reviews[-1].timer) is not None and timer <= now:
         reviews.append(_Review(state, timer))
@@ -180,16 +191,19 @@ class _Review:
     def __init__(self, state: State, now: int) -> None:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
-        self._first = _first_in_lines(state)
+        self._contenders = _first_in_lines(state)
         self._outcomes: dict[str, Choice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
-        """With the nodes that are eligible for each."""
-        for entity in sorted((each for each in self._first if _may_hold(self._policy, each, now)), key=_turn):
+        """The gangs that should hold nodes, each with the nodes that are eligible for it."""
+        for entity in sorted(
+            (each for each in self._contenders if _may_hold(self._policy, each, now)), key=_turn
+        ):
             if self.needs_hold(entity):
                 candidate = self._candidate(entity)
                 found = self._outcomes[entity.name] = self._decide(entity, candidate)
                 if isinstance(found, Choice) and found.end_us != HAS_ROOM:
                     self._holders.append((entity, candidate.eligible))
+                    # Once every node is eligible for some holder, no later gang can hold.
                     if reduce(or_, (nodes for _, nodes in self._holders)).all():
                         break
 
@@ -198,6 +212,7 @@ class _Review:
         return kept_room(self._state, self._policy, self.now)
 
     def needs_hold(self, entity: Entity) -> bool:
+        """Whether `entity` is refused, not gated, below its minimum, and has no capacity kept for it."""
         state = self._state
         if entity.verdict is not LastOutcome.REJECTED or entity.hold is not None:
             return False
@@ -206,11 +221,11 @@ class _Review:
         return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
 
     def outcome_for(self, entity: Entity) -> Choice | NoHold:
-        """Also for a gang that the review has skipped."""
+        """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
         return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(entity))
 
     def changes(self) -> Iterator[tuple[str, Choice | None]]:
-        """Gangs that can start, then holds that end, then those that begin or move. So none overlap."""
+        """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
         holds = self._state.holds
         chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, Choice)}
         yield from ((name, each) for name, each in chosen.items() if each.end_us == HAS_ROOM)
@@ -220,7 +235,7 @@ class _Review:
                 yield name, each
 
     def _candidate(self, entity: Entity) -> Candidate:
-        """The same one again while only other waiting gangs change, which is half of all events."""
+        """The Candidate of `entity`, reused while only other waiting gangs change (half of all events)."""
         state, kept = self._state, [share for each in self._kept for share in each.shares]
         known, changed = cache_by_node(state, Candidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
@@ -235,14 +250,17 @@ class _Review:
         return candidates[key]
 
     def _decide(self, entity: Entity, candidate: Candidate) -> Choice | NoHold:
+        # An earlier holder excludes every gang that could use one of its eligible nodes.
         for holder, nodes in self._holders:
             if _turn(holder) < _turn(entity) and (nodes & candidate.eligible).any():
                 return NoHold(Obstacle.OTHER_HOLDS, holder=holder.name)
+        # Rule 1 of the module: keep the held nodes, or trade them for free nodes.
         if (held := self._state.holds.get(entity.name)) is not None:
             choice = candidate.soonest(tuple(sorted({each.node for each in held.room})))
             if choice.room and self._is_in_time(choice.end_us, self._stays_since(entity)):
                 stays = choice.room == held.room or candidate.is_as_good(held.room, choice)
                 return choice._replace(room=held.room) if stays else choice
+        # Rule 2: choose among all nodes. If that hold would take too long, rule 3 applies.
         choice = candidate.soonest()
         if not choice.room:
             return NoHold(Obstacle.NEVER_FITS)
@@ -251,14 +269,15 @@ class _Review:
         return NoHold(Obstacle.TOO_LONG, expected_end_us=choice.end_us)
 
     def _is_in_time(self, end: int, since: int) -> bool:
+        """Whether the credit from `since` until now is at least `holdFactor` times the wait until `end`."""
         return self._policy.hold_factor_millionths * (end - self.now) <= MILLION * max(self.now - since, 0)
 
     def _stays_since(self, entity: Entity) -> int:
-        """Kueue's evictions do not move the `timestamp`, so they take no credit from a gang."""
+        """When the credit for rule 1 begins. Evictions by Kueue do not reset it, as they keep `timestamp`."""
         return entity.timestamp + (0 if entity.admitted_us is not None else self._policy.hold_after_us or 0)
 
     def _unlimited_until(self, entity: Entity) -> int:
-        """For `holdAfter` from its admission by Kueue, a gang holds however long that may take."""
+        """Until when `holdFactor` does not limit the gang: for `holdAfter` from its admission by Kueue."""
         return (
             -NEVER if entity.admitted_us is None else entity.admitted_us + (self._policy.hold_after_us or 0)
         )
@@ -267,48 +286,53 @@ class _Review:
 
     @cached_property
     def timer(self) -> int | None:
-        """The first later moment at which a review may come out otherwise without an event."""
-        moments = [begin_of_hold(self._policy, each) for each in self._first]
+        """The first later time at which a review may have another result without an event."""
+        times = [begin_of_hold(self._policy, each) for each in self._contenders]
         if self._outcomes:
-            moments += ends_of_kept_room(self._state, self._policy)
+            times += ends_of_kept_room(self._state, self._policy)
         for name, found in self._outcomes.items():
             entity = self._state.queue.entities[name]
             if isinstance(found, Choice):
                 way = endings_before(Forecast(self._state, self.now), name, found.room)
-                moments.append(self._unlimited_until(entity))
+                times.append(self._unlimited_until(entity))
                 for since in (self._stays_since(entity), entity.timestamp):
-                    moments += (_runs_out(each, since, self._policy.hold_factor_millionths) for each in way)
+                    times += (_runs_out(each, since, self._policy.hold_factor_millionths) for each in way)
             elif found.expected_end_us is not None:
-                moments.append(self.next_chance(entity, found.expected_end_us))
-        return min((at for at in moments if at is not None and self.now < at <= LATEST), default=None)
+                times.append(self.next_chance(entity, found.expected_end_us))
+        return min((at for at in times if at is not None and self.now < at <= LATEST), default=None)
 
     def next_chance(self, entity: Entity, end: int) -> int | None:
-        """The earliest moment at which a hold that is now expected to take until `end` could be in time.
+        """The earliest time at which a hold that is now expected to take until `end` could be in time.
 
-        An estimate that grows faster than the gang's credit must first stop at a deadline.
+        The expected wait grows as the blocking Pods age. Unless `holdFactor` is below 1, the credit can catch
+        up only when a deadline stops that growth.
         """
         factor, since, forecast = self._policy.hold_factor, entity.timestamp, Forecast(self._state, self.now)
         deadlines = (
             each.deadline_us for node in self._state.node_records for each in forecast.of_node(node).endings
         )
         deadline = min((each for each in deadlines if end <= each < NEVER), default=None)
-        moments = [] if deadline is None else [(factor * deadline + since) / (factor + 1)]
+        # Solve factor * (deadline - t) = t - since for the time t.
+        times = [] if deadline is None else [(factor * deadline + since) / (factor + 1)]
+        # Without a deadline, the expected end at t is end + 2 * (t - now). Solve for t in the same way.
         if factor < 1:
-            moments.append((since - factor * (2 * self.now - end)) / (1 - factor))
-        return ceil(min(moments)) if moments else None
+            times.append((since - factor * (2 * self.now - end)) / (1 - factor))
+        return ceil(min(times)) if times else None
 
 
 def _runs_out(ending: Ending, since: int, millionths: int) -> int:
-    """When a gang that has had credit from `since` on will no longer wait for `ending`."""
+    """When a gang whose credit began at `since` stops waiting for `ending`. `millionths` is `holdFactor`."""
     outlived = ending.deadline_us + 1
     if millionths <= MILLION:
         return outlived
+    # A Pod is expected to run as long again as it has run. From `too_old` on, that wait is not in time any
+    # more, unless the Pod's deadline is near enough by then.
     too_old = (millionths * ending.since_us - MILLION * since) // (millionths - MILLION) + 1
     return outlived if millionths * (ending.deadline_us - too_old) <= MILLION * (too_old - since) else too_old
 
 
 def _first_in_lines(state: State) -> list[Entity]:
-    """The holders, and of the refused entities that ask for the same the first: no other could hold."""
+    """The entities that could hold: the holders, and the first of the refused entities with equal demands."""
     names = dict.fromkeys(state.holds)
     for demand, line in state.queue.refused.lines.items():
         if demand is None or not state.gpu_claims.pods:

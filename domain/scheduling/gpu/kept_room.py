@@ -1,8 +1,9 @@
-"""Keep room for the Pods that a running gang or a service expects: successors of lost ones, and followers.
+"""Keep capacity for the Pods that a running gang or a service expects: replacements, and followers.
 
-The room of a lost member is where it was. If that node is gone or takes no such Pod now, another is held.
-That hold outlasts `holdForLostMember` while a gang's member waits: the others use their nodes in vain.
-No room is kept for Pods that their Job or service no longer wants (`wanted_pods`).
+The capacity of a lost member is kept on its old node. If that node is gone or no longer takes such a Pod,
+another node is reserved. That reservation outlasts `holdForLostMember` while a member of the gang is pending,
+since the other members use their nodes in vain until then. No capacity is kept for Pods that their Job or
+service no longer wants (`wanted_pods`).
 """
 
 from collections import Counter
@@ -37,7 +38,7 @@ class _Expecting(NamedTuple):
 
 
 def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
-    """For the more important gangs and services first."""
+    """One reservation for each gang or service that expects Pods, the highest priority first."""
     if policy.hold_for_lost_member_us is None:
         return []
     found: list[Reservation] = []
@@ -47,20 +48,23 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
         shares: list[NodeReservation] = []
         elsewhere: Counter[PodShape] = Counter()
         kept: list[tuple[int, int | None, Purpose]] = []
+        # 1. Each vacancy that has not expired keeps its node, if that node can still take the Pod.
         for each in job.vacancies:
             assert each.since_us is not None
             node = each.node or ""
-            is_there = node in state.nodes and could_have(state.nodes.facts(node), each.shape)
-            until = None if waits and not is_there else each.since_us + policy.hold_for_lost_member_us
+            node_is_usable = node in state.nodes and could_have(state.nodes.facts(node), each.shape)
+            until = None if waits and not node_is_usable else each.since_us + policy.hold_for_lost_member_us
             if until is None or now < until:
                 kept.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
-                if is_there:
+                if node_is_usable:
                     shares.append(NodeReservation(node, each.shape, 1))
                 else:
                     elsewhere[each.shape] += 1
+        # 2. The other vacancies get the nodes that are expected to be free first.
         if elsewhere:
             taken = [share for each in found for share in each.shares]
             shares += _elsewhere(state, job, elsewhere, [*taken, *shares])
+        # 3. The reservation lasts from the first vacancy until the last vacancy expires.
         if shares:
             since, _, purpose = min(kept, key=lambda each: each[0])
             ends = [until for _, until, _ in kept if until is not None]
@@ -71,7 +75,7 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
 
 
 def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
-    """What preemption frees for Pods that do not exist, and so cannot be nominated as their leader is."""
+    """The capacity for the followers of a `nominated` leader. They cannot be nominated before they exist."""
     followers = followers_beside(state, nominated, str(nominated.nominated), state.at)
     if not followers:
         return []
@@ -80,7 +84,7 @@ def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[No
 
 
 def ends_of_kept_room(state: State, policy: GpuPolicy) -> Iterator[int]:
-    """The moments at which time alone can end it."""
+    """The times at which kept capacity can expire without an event."""
     if policy.hold_for_lost_member_us is not None:
         for job in _expecting(state):
             yield from ((each.since_us or 0) + policy.hold_for_lost_member_us for each in job.vacancies)
@@ -96,7 +100,7 @@ def _expecting(state: State) -> list[_Expecting]:
 
 
 def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
-    """The Pods of a service can also be a gang. Their room is kept only once."""
+    """The services with lost replicas. For a replica that is also in a gang, capacity is kept once."""
     for service, lost in sorted(state.lost_replicas.items()):
         if vacancies := [each for each in lost if each.pod not in of_gangs]:
             names = {state.entity_name(state.pods[key]) for key in replicas_of(state, service)[1]}
@@ -105,7 +109,7 @@ def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
 
 
 def _gangs(state: State) -> Iterator[_Expecting]:
-    """The oldest first. A member on a node that was deleted is lost before anything removes it."""
+    """The gangs that expect Pods, oldest first. A member on a deleted node counts as lost at once."""
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.vacancies.items():
         if lacks.expected:
@@ -128,7 +132,7 @@ def _gangs(state: State) -> Iterator[_Expecting]:
 
 
 def _running(state: State, root: Group) -> list[Pod]:
-    """Without any, the job has ended, is being deleted, or begins anew."""
+    """The running members of `root`. Without any, the job has ended, is being deleted, or is restarting."""
     bound = state.bound_below(root.kind, root.key)
     return [pod for pod in bound if pod.deletion is None and pod.node in state.node_records]
 

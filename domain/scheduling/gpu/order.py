@@ -1,6 +1,6 @@
-"""Order: priority, then a gang that has room reserved, then a short gang, then the setting `order`.
+"""Queue order: priority, then gangs with a reservation, then gangs below their minimum, then `order`.
 
-`smallest` and `oldest` are in `Entity.order`. A refusal does not change the place of a gang.
+The settings `smallest` and `oldest` are in `Entity.order`. A refusal does not change the position of a gang.
 
 `fair` merges the namespaces, each in the order `smallest`: the namespace that uses the fewest GPUs goes
 first, and between equals the namespace whose next gang is older. As a sort key, a gang therefore counts as no
@@ -59,7 +59,7 @@ class GpuOrder:
         return self._turn(entity.order(), self._rooms.get(entity.name, _WITHOUT_ROOM))
 
     def merged(self, lines: Iterable[Line]) -> Iterator[Entity]:
-        """The entities of `lines`, each of one namespace, in the order that they have without reserved room.
+        """The entities of `lines`, each of one namespace, in the order that they have without reservations.
 
         A line joins the heap only when its head may be next, so most namespaces cost one comparison.
         """

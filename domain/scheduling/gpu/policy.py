@@ -51,7 +51,7 @@ class GpuRules(Policy):
         return min((at for at in timers if at is not None), default=None)
 
     def _idle_moments(self) -> list[int]:
-        """The last moment at which this State had no decision. A worker asks for the next one right then."""
+        """The last time at which this State had no decision. A worker calls `next_due` with the same time."""
         return self.state.remembered(GpuRules, self.state.position, list)
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:

@@ -1,7 +1,7 @@
-"""Release a short gang: one that stays below its minimum goes for a gang that can use its room.
+"""Release: a gang that stays below its minimum is evicted for a gang that can use its capacity.
 
-It is preemption with more victims, so it has the same nominations and the same care. Priority comes first: a
-gang is released only for one of its own priority or more. Of gangs that block each other, the youngest goes.
+A release is preemption with more possible victims, so nominations and checks are the same. A gang is released
+only for a gang of the same or a higher priority. Of gangs that block each other, the youngest is released.
 """
 
 from collections.abc import Iterator
@@ -17,16 +17,17 @@ def begins_of_releases(state: State, policy: GpuPolicy) -> Iterator[int]:
 
 
 def releasable(state: State, now: int) -> list[Group]:
-    """The roots of the gangs that have been short for long enough, oldest first."""
+    """The roots of the gangs that have been below their minimum for long enough, oldest first."""
     policy = state.policy
     found = () if policy is None else (root for root, at in _short(state, policy) if at <= now)
     return sorted(found, key=lambda root: root.arrival)
 
 
 def released_for(state: State, name: str, priority: int, now: int) -> list[DisruptionUnit]:
-    """The gangs that may go for the entity `name` of `priority`."""
+    """The gangs that may be released for the entity `name` of `priority`."""
     roots = releasable(state, now)
     own = state.group_of(name) if roots and name in state.vacancies else None
+    # At equal priority, a preemptor that is below its minimum itself may release only younger gangs.
     rank = (
         (priority, 0) if own is None or state.vacancies[name].short_us is None else (priority, -own.arrival)
     )
@@ -37,15 +38,15 @@ def released_for(state: State, name: str, priority: int, now: int) -> list[Disru
 
 
 def is_released(state: State, victim: Pod, now: int) -> bool:
-    """Whether `victim` goes since its gang is short, and not for its priority alone."""
+    """Whether `victim` is evicted because its gang is below its minimum, and not for its priority alone."""
     return victim.group is not None and any(
         root.subject == state.entity_name(victim) for root in releasable(state, now)
     )
 
 
 def _short(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
-    """Short gangs, each with the moment from which it may be released."""
+    """The gangs below their minimum, each with the time from which it may be released."""
     if policy.release_short_gang_after_us is not None:
-        for name, lacks in state.vacancies.items():
-            if lacks.short_us is not None and (root := state.group_of(name)) is not None:
-                yield root, lacks.short_us + policy.release_short_gang_after_us
+        for name, vacancies in state.vacancies.items():
+            if vacancies.short_us is not None and (root := state.group_of(name)) is not None:
+                yield root, vacancies.short_us + policy.release_short_gang_after_us

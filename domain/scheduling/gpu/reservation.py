@@ -1,4 +1,4 @@
-"""A reservation: room on nodes that is for one gang, although none of its Pods is there."""
+"""A reservation: capacity on nodes that is set aside for one gang, before the gang's Pods are there."""
 
 import enum
 from collections.abc import Iterable
@@ -9,7 +9,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 
 
 class NodeReservation(NamedTuple):
-    """Room for `pods` Pods of `shape` on `node`."""
+    """Capacity for `pods` Pods of `shape` on `node`."""
 
     node: str
     shape: PodShape
@@ -23,10 +23,11 @@ class Purpose(enum.StrEnum):
 
 
 class Reservation(NamedTuple):
-    """Nothing of `priority` or less may take the `shares` of the gang `entity`, which is a subject.
+    """The `shares` of nodes for the gang `entity`. No other entity of `priority` or less may use them.
 
-    The gang has waited, or has expected its members, since `since_us`. It ends at `until_us`; with None, only
-    when the gang starts or is gone. If `entity` is a service, its pending Pods are the entities `successors`.
+    The gang has waited, or has expected its members, since `since_us`. The reservation ends at `until_us`;
+    with None, only when the gang starts or is gone. If `entity` is a service, its pending Pods are the
+    entities `successors`. `holds.is_exempt` has the exceptions for a hold.
     """
 
     entity: str
@@ -38,12 +39,12 @@ class Reservation(NamedTuple):
     held_since_us: int | None = None
     """When a hold (`LONG_WAIT`) began."""
     expected_end_us: int | None = None
-    """When the room of a hold is expected to be free, as of the last event."""
+    """When the capacity of a hold is expected to be free, as of the last event."""
     successors: tuple[str, ...] = ()
 
     @property
     def entities(self) -> tuple[str, ...]:
-        """All that may use the room."""
+        """The names of all entities for which the capacity is reserved."""
         return self.entity, *self.successors
 
     @property

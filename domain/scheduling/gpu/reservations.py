@@ -1,4 +1,4 @@
-"""All room that is reserved at a moment, and what that leaves to one gang."""
+"""All capacity that is reserved at a point in time, and what is left for one gang."""
 
 from collections.abc import Sequence
 
@@ -14,7 +14,7 @@ from ganger.domain.state.state import State
 
 
 def reservations(state: State, now: int) -> Sequence[Reservation]:
-    """The kept room, then the holds; none under the policy `kube-scheduler`."""
+    """The capacity kept for expected Pods, then the holds. The policy `kube-scheduler` has neither."""
     policy = state.policy
     if policy is None:
         return ()
@@ -26,7 +26,7 @@ def reservations(state: State, now: int) -> Sequence[Reservation]:
 
 
 def next_timer(state: State, now: int) -> int | None:
-    """The first moment after `now` at which kept room ends, or a short gang is released."""
+    """The first time after `now` at which kept capacity expires, or a gang becomes releasable."""
     policy = state.policy
     assert policy is not None
     timers = state.remembered(
@@ -45,7 +45,7 @@ def reservations_blocking(state: State, name: str, priority: int, now: int) -> l
 
 
 def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
-    """The room that `entity` may not take. No hold keeps an expected member off its own room."""
+    """The reservations that `entity` may not use. No hold applies on the nodes kept for its own Pods."""
     own = (each for each in reservations(state, now) if entity.name in each.entities)
     kept = {node for each in own if each.purpose is not Purpose.LONG_WAIT for node in each.nodes}
     return [
@@ -58,7 +58,7 @@ def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
 
 
 def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
-    """The node usage in which `entity` is tried with its `own` Pods: without the room that is for others."""
+    """The node usage in which `entity` is tried with its `own` Pods. Capacity for others counts as used."""
     usage = usage_with_nominated(state, entity.priority, own)
     for other in for_others(state, entity, now):
         reserve(usage, other.shares)

@@ -1,4 +1,4 @@
-"""What a set of victims costs. Units are known by their number, and the cheapest unit has the lowest.
+"""What a set of victims costs. Units are known by their number, and unit 0 is the cheapest.
 
 Costs do not simply add up. A Pod breaks a disruption budget only after other Pods have used the budget up.
 A member above the minimum of its gang goes alone, but the next member takes the whole gang with it. So a
@@ -71,7 +71,7 @@ class VictimCosts:
         self._gangs = self._elastic_gangs()
 
     def _elastic_gangs(self) -> dict[int, ElasticGang]:
-        """By member. A native group keeps its `disruptionMode`, and so is no such gang."""
+        """The gang of each unit that is one member of a foreign gang. Native groups keep `disruptionMode`."""
         state, by_leaf = self.state, dict[str, list[int]]()
         for number in range(len(self.terminating), len(self.units)):
             if len(pods := self.units[number].pods) == 1 and pods[0].group is not None:
@@ -117,7 +117,7 @@ class VictimCosts:
         return broken
 
     def dearest_first(self, victims: Iterable[int], before: Tally | None = None) -> list[int]:
-        """The order in which to spare `victims`. Budgets and members above a minimum go to the cheapest."""
+        """The order in which to spare `victims`. Budgets and spare members are spent on the cheapest."""
         if not self._allowed and not self._gangs:
             return sorted(victims, reverse=True)
         tally, keys = Counter(before), []

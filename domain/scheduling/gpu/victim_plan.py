@@ -1,8 +1,8 @@
-"""A greedy choice of victims, by resources alone. `fewest_victims` checks it with the real filters.
+"""A greedy choice of victims, by resources alone. `fewest_victims` checks the choice with the real filters.
 
-Free room is used first. Each node then offers the cheapest victims that make room for one more Pod. The offer
-with the fewest GPUs for each Pod gained is taken, until there is room for all. A victim with Pods on several
-nodes gains on all of them. A group that needs one topology domain is planned in each, and takes the cheapest.
+Free capacity is used first. Each node then offers the cheapest victims that let one more Pod fit. The offer
+with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several nodes
+gains on all of them. A group that needs one topology domain is planned in each, and the cheapest plan wins.
 """
 
 import heapq
@@ -100,7 +100,7 @@ class Planner:
         return any(pod.key in self._wanted for pod, _ in group.all_members())
 
     def _make_room(self, plan: Plan, demand: Demand, shape: PodShape, pool: frozenset[int]) -> bool:
-        """Add victims and the Pods of `demand` to `plan`; whether there is room for all."""
+        """Add victims and the Pods of `demand` to `plan`; return whether all Pods fit."""
         costs, resources, most = self._costs, self._resources, self._most[shape]
         lacking, planned = demand.pods, Counter[int]()
 
@@ -118,15 +118,17 @@ class Planner:
         def offer(row: int) -> Offer | None:
             return self._offer(plan, demand, row, pool, lacking) if lacking and planned[row] < most else None
 
+        # 1. Use the capacity that is free already.
         fill(demand.rows.intersection(plan.free).union(resources.room_now(demand)))
-        # Offers are costly to make. So each node begins with a low estimate, and most never make an offer.
+        # 2. Offers are costly to compute. So each node enters the heap with a low estimate of its price.
         estimates = list(resources.estimates(demand, plan.free, pool, plan.victims) if lacking else ())
         offers = [(_price(0, gpus, run_us, room), row) for row, room, gpus, run_us, _ in estimates]
         dearest = {row: unit for row, *_, unit in estimates if unit >= 0}
         heapq.heapify(offers)
+        # 3. Take the cheapest node. If its real price is higher than its entry, put it back with that price.
         while lacking and offers:
             old_price, row = heapq.heappop(offers)
-            # A large victim becomes dear when few Pods are lacking, since it gains no more than these.
+            # A large victim costs more for each Pod when only a few Pods are still lacking.
             if (unit := dearest.get(row)) is not None and unit not in plan.victims:
                 least = _price(0, costs.gpus[unit], costs.run_us[unit], lacking)
                 if least > old_price:
@@ -138,6 +140,7 @@ class Planner:
             if price > old_price:
                 heapq.heappush(offers, (price, row))
                 continue
+            # 4. Accept the offer, fill the nodes that it frees, and renew their offers.
             for victim in victims:
                 costs.charge(victim, plan.tally)
             changed = resources.after(plan.free, victims)
@@ -151,6 +154,7 @@ class Planner:
     def _offer(
         self, plan: Plan, demand: Demand, row: int, pool: frozenset[int], lacking: int
     ) -> Offer | None:
+        """The victims that let one more Pod fit on `row`; None if `pool` has no such victims."""
         costs, resources = self._costs, self._resources
         units = [unit for unit in resources.units_on(row) if unit in pool and unit not in plan.victims]
         back = [resources.given_back(unit)[row] for unit in units]
@@ -158,6 +162,7 @@ class Planner:
         slack = list(map(sub, all_free, demand.amounts))
         if not units or min(compress(slack, demand.amounts)) < 0:
             return None
+        # Start with all units evicted, and spare each unit that the slack allows, the most costly first.
         needed = []
         for unit in costs.dearest_first(units, plan.tally):
             left = list(map(sub, slack, resources.given_back(unit)[row]))

@@ -1,4 +1,4 @@
-"""What victims give back of the resources that a preemptor requests. It is fast, and knows no filters."""
+"""How much each victim frees of the resources that a preemptor requests. No filters run here."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
@@ -106,10 +106,10 @@ class Resources:
     def estimates(
         self, demand: Demand, free: Free, pool: frozenset[int], gone: set[int]
     ) -> Iterable[tuple[int, ...]]:
-        """A tuple for each node that has room without those units of `pool` that are not `gone` yet.
+        """One tuple for each node on which a Pod fits without the units of `pool` that are not `gone` yet.
 
-        It has the row and its room then. Three numbers follow, about the Pods that must go there in any case:
-        their GPUs, their time run, and their dearest unit, or -1.
+        The tuple has the row, and how many Pods then fit. Three numbers follow, about the Pods that must be
+        evicted there in any case: their GPUs, their run time, and their most costly unit, or -1.
         """
         rows = np.array(sorted(demand.rows), dtype=np.int64)
         pods = np.flatnonzero(np.isin(self._row, rows))

@@ -1,7 +1,7 @@
-"""Whole gangs as victims: Pods above the minimum go singly, and below it the gang goes whole.
+"""Whole gangs as victims: members above the minimum are evicted singly, and then the gang as a whole.
 
-The members that would stay could do no work. A group of Kubernetes' own keeps its `disruptionMode`.
-A gang with members above its minimum stays in parts here; `victim_costs` knows when it must go whole.
+Below the minimum, the remaining members could do no work. A native PodGroup keeps its `disruptionMode`. Here,
+a gang with members above its minimum stays in single units; `victim_costs` knows when all of them must go.
 """
 
 from collections import Counter
@@ -23,7 +23,7 @@ def evictable_units(
 
 
 def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:
-    """`units`, with each gang as one that can lose none of its members."""
+    """`units`, in which each gang that can lose no member has become one unit."""
     gangs = _by_gang(state, (unit.pods[0] for unit in units if len(unit.pods) == 1))
     whole = [
         root
@@ -36,7 +36,7 @@ def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list
 def with_whole(
     state: State, units: Sequence[DisruptionUnit], whole: Iterable[DisruptionUnit]
 ) -> list[DisruptionUnit]:
-    """`units`, with those of `whole` that may be evicted in place of their parts."""
+    """`units`, in which each evictable unit of `whole` replaces the units of its Pods."""
     allowed = [unit for unit in whole if all(map(state.may_evict, unit.pods))]
     if not allowed:
         return list(units)
