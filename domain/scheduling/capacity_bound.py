@@ -26,7 +26,7 @@ _MOST_ON_A_NODE: Final = 2**31
 
 
 class CapacityBound:
-    """The bound for one State. It caches its counts, so the State must not change while the bound is in use.
+    """The bound for one State. It caches its counts, so a new bound is needed once capacity is freed.
 
     With the time `now`, capacity that is nominated or reserved counts as used. The bound is then too low for
     an entity that has such capacity itself, unless the entity is `holder` and its only reservation is a hold.
