@@ -52,9 +52,12 @@ def test_the_audit_has_the_attempts(tmp_path: Path) -> None:
     done = run(f"PATH={Path(sys.executable).parent}:$PATH\n{AUDIT.replace('8470', port)}wait $!", tmp_path)
 
     assert done.returncode == 0, done.stderr
-    address, history = done.stdout.splitlines()
+    address, *history = done.stdout.splitlines()
     assert address == f"http://127.0.0.1:{port}/ui"
-    assert "GroupAttempted" in [item["event"]["type"] for item in json.loads(history)["items"]]
+    items = json.loads("".join(history))["items"]
+    assert [item["type"] for item in items] == ["PodGroupAdded", "PodAdded", "GroupAttempted"]
+    assert [finding["code"] for finding in items[-1]["findings"]] == ["scheduling.resources"]
+    assert max(map(len, history)) < 500
 
 
 def test_the_state_machine_passes(tmp_path: Path) -> None:
