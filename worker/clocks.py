@@ -1,4 +1,4 @@
-"""Clocks. Only this module reads the time; other code gets it from here.
+"""Clocks. The time of events and decisions comes from here.
 
 Each cluster has its own clock, which moves to the time of each event that is folded. So a cluster continues
 from its last event, even if that is in the future: after a simulation, or after an error of the machine's
