@@ -1,12 +1,18 @@
 # scheduler: binds the Pods with `schedulerName: ganger`, and records. recorder: only records, and changes nothing.
 mode: scheduler
 
+# The name of this cluster in the store, in alerts and on the page; "" means `default`. Another name begins a new log.
+clusterName: ""
+
+# Refuse to install or upgrade while a Secret is missing. With false, the Pods wait for their Secrets.
+checkSecrets: true
+
 image:
   repository: ganger # build it with deploy/Containerfile, and name your registry here
   tag: "" # default: the version of the chart
   pullSecrets: [] # names
 
-# The PostgreSQL database. Give one of the two. With neither, the Pods wait for a Secret ganger-store.
+# The PostgreSQL database. Give one of the two. With neither, you make the Secret ganger-store.
 store:
   existingSecret: "" # the name of a Secret with the key `url`
   url: "" # the chart makes the Secret ganger-store of it; restart the Pods after a change

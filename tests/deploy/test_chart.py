@@ -38,6 +38,7 @@ PLACE = {
     "priorityClassName": "high",
 }
 CHANGED = {
+    "clusterName": "lab",
     "image": {"repository": "registry.example.com/ganger", "tag": "1", "pullSecrets": ["pull"]},
     "store": {"url": URL},
     "retain": "",
@@ -97,6 +98,7 @@ def test_values_reach_the_objects() -> None:
     for pod in pods:
         assert pod.items() >= {**PLACE, "imagePullSecrets": [{"name": "pull"}]}.items()
         assert pod["containers"][0]["image"] == "registry.example.com/ganger:1"
+        assert {"name": "GANGER_CLUSTER", "value": "lab"} in pod["containers"][0]["env"]
     assert "--preempt-others" in (words := scheduler["containers"][0]["args"])
     assert not any(word.startswith(("--retain", "--policy")) for word in words)
     assert "--allowed-host=ganger.example.com" in server["containers"][0]["args"]
@@ -155,6 +157,7 @@ def test_prometheus_gets_the_pods_and_the_rules(mode: str) -> None:
     [
         pytest.param({"mode": "both"}, ["mode", "recorder"], id="mode"),
         pytest.param({"polcy": {}}, ["polcy"], id="unknown key"),
+        pytest.param({"clusterName": "a/b"}, ["clusterName"], id="cluster name"),
         pytest.param({"policy": {"name": "fifo"}}, ["policy", "kube-scheduler"], id="unknown policy"),
         pytest.param({"policy": {"hold": "1h"}}, ["policy", "hold"], id="unknown setting"),
         pytest.param({"policy": {"holdAfter": "-1h"}}, ["holdAfter", "never"], id="negative duration"),
@@ -182,9 +185,18 @@ def test_a_real_server_takes_a_recorder_and_then_a_scheduler(tmp_path: Path, mon
         monkeypatch.setenv("KUBECACHEDIR", str(tmp_path / "cache"))
         there = "--install", "--namespace=ganger", f"--kubeconfig={tmp_path / 'admin.kubeconfig'}"
         server.post("/api/v1/namespaces", *deployed("Namespace").values())
-        for mode, values in (("recorder", {"mode": "recorder"}), ("scheduler", CHANGED)):
+        for name, keys in (("ganger-tls", ["tls.crt"]), ("page", ["tls.crt", "tls.key"])):
+            secret = {"metadata": {"name": name}, "stringData": dict.fromkeys(keys, "any")}
+            server.post("/api/v1/namespaces/ganger/secrets", secret)
+        refused = _helm("upgrade", {}, *there)
+        assert refused.returncode == 1
+        assert ": Secret ganger-store does not exist; Secret ganger-tls has no key tls.key." in refused.stderr
+        unchecked = {"mode": "recorder", "checkSecrets": False}
+        for mode, values in (("recorder", unchecked), ("scheduler", CHANGED)):
             run = _helm("upgrade", values, *there)
             assert (run.returncode, "Warning" in run.stderr) == (0, False), run.stderr
+            assert f"kubectl -n ganger rollout status deployment/ganger-{mode}\n" in run.stdout
+            assert ("The Secrets were not checked" in run.stdout) == (values is unchecked)
             found = _by_name(
                 each | {"kind": "Deployment"}
                 for each in server.client.get("/apis/apps/v1/namespaces/ganger/deployments").json()["items"]
@@ -194,3 +206,4 @@ def test_a_real_server_takes_a_recorder_and_then_a_scheduler(tmp_path: Path, mon
                 spec = _pod(found, component)["spec"] | {"priorityClassName": ""}
                 pod = {"metadata": {"name": f"{mode}-{component}"}, "spec": spec}
                 server.post("/api/v1/namespaces/ganger/pods", pod)
+        assert "is deleted without that value" in _helm("upgrade", CHANGED | {"store": {}}, *there).stderr

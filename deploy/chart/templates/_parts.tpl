@@ -68,6 +68,9 @@ env:
   - name: GANGER_STORE
     valueFrom:
       secretKeyRef: {name: {{ .Values.store.existingSecret | default "ganger-store" | quote }}, key: url}
+  {{- with .Values.clusterName }}
+  - {name: GANGER_CLUSTER, value: {{ quote . }}}
+  {{- end }}
 {{- end }}
 
 {{/* Takes the fields of httpGet beside the path. A start may take an hour, to read a long log. */}}
