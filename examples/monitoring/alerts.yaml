@@ -33,8 +33,14 @@ groups:
           summary: '{{ $value }} gang(s) in {{ $labels.cluster }} hold nodes with fewer Pods than their minimum.'
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       - alert: GangerNoLeader
-        # A leader that cannot bind counts as none. If no replica answers at all, GangerRecorderDown fires.
-        expr: max by (cluster) (leader_election_master_status{name="ganger"}) == 0
+        # A leader that cannot bind counts as none. The second part is for schedulers that all stopped answering
+        # in the last hour. After that hour, only GangerRecorderDown fires.
+        expr: |
+          max by (cluster) (leader_election_master_status{name="ganger"}) == 0
+          or (
+            max by (cluster) (max_over_time(leader_election_master_status{name="ganger"}[1h]))
+            unless max by (cluster) (leader_election_master_status{name="ganger"})
+          )
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -66,7 +72,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No recorder answers. What happens now may be missing in the log.
+          summary: No recorder or scheduler answers. The log may miss what happens now, and ganger may bind no Pod.
       - alert: GangerRecorderBehind
         expr: max by (cluster) (ganger_recorder_behind_seconds and ganger_recorder_watched == 1) > 60
         for: 5m

@@ -73,6 +73,19 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, cluster: prod}
             exp_annotations: {summary: "No scheduler of prod leads, so no Pod is bound."}
+  - name: schedulers that are all down alert, also while another cluster has a leader
+    interval: 1m
+    input_series:
+      - {series: 'leader_election_master_status{instance="a", cluster="prod", name="ganger"}', values: 1 1 stale}
+      - {series: 'leader_election_master_status{instance="b", cluster="prod", name="ganger"}', values: 0 0 stale}
+      - {series: 'leader_election_master_status{cluster="test", name="ganger"}', values: 1x10}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: GangerNoLeader, exp_alerts: []}
+      - eval_time: 4m
+        alertname: GangerNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: prod}
+            exp_annotations: {summary: "No scheduler of prod leads, so no Pod is bound."}
   - name: a start is no alert, and a reason that lasts is one, also beside a healthy replica
     interval: 1m
     input_series:
