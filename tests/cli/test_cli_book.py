@@ -163,7 +163,7 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
         pytest.param(["log", "import", "nope"], "error: nope: No such file", id="no file to import"),
         pytest.param(["--cluster", "x", "replay"], "error: cluster 'x' does not exist", id="no cluster"),
         pytest.param(["test", "nope"], "error: nope: no such file or directory", id="no scenario"),
-        pytest.param(["simulate", "nope"], "error: nope/nodes.csv: No such file", id="no trace"),
+        pytest.param(["simulate", "nope"], "error: nope: No such file", id="no trace"),
     ],
 )
 def test_what_the_book_cannot_say(book: MemoryCluster, ganger: Ganger, words: list[str], error: str) -> None:
@@ -386,7 +386,9 @@ def test_a_trace_is_simulated_into_the_store(folder: Path, ganger: Ganger, golde
 
     assert result.code == 0
     golden("simulate", result.out)
-    assert result.err.startswith("Try: ganger why PodGroup/second --at ")
+    unused, hint = result.err.splitlines()
+    assert unused == "trace/jobs.csv: columns that are not used: gpu_milli, class, state"
+    assert hint.startswith("Try: ganger why PodGroup/second --at ")
     assert ganger("replay").code == 0
     assert "not empty" in ganger.error("simulate", "trace")
 
