@@ -29,7 +29,7 @@ each_variant = pytest.mark.parametrize("folder", [*VARIANTS, SCHEDULER], ids=lam
 
 def _parsed(words: list[str]) -> dict[str, Any]:
     """The options of the command in `words`. Raises UsageError."""
-    context = click.Context(ganger)
+    context = click.Context(ganger, **ganger.context_settings)  # a command keeps its first help option
     while isinstance(context.command, click.Group):
         name, command, words = context.command.resolve_command(context, words)
         assert command is not None
