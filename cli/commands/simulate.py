@@ -47,11 +47,11 @@ def command(
         raise CannotDo(
             f"{trace} has no nodes: name a folder with nodes.csv and jobs.csv, or use `ganger plan --node`"
         )
-    for each in read.notes:
-        note(each)
     clock = VirtualClock(0)
     with open_for_writing(settings, clock=clock, durable=False) as cluster, progress("simulating") as bar:
         summary = simulate(cluster, clock, read, nodes=nodes, speedup=speedup, config=config, progress=bar)
+    for each in read.notes:
+        note(each)
     print("\n".join(summary_lines(summary)))
     if summary.longest is not None:
         kind, _, key = summary.longest.partition("/")
