@@ -83,7 +83,10 @@ def test_a_trial_ends_as_a_plain_run_does(store, data):
     before = encode_state(live.cluster.state)
     cheap = outcome(live, edits)
     assert encode_state(live.cluster.state) == before
-    with patch.object(State, "fork", State.copy), patch.object(HopelessEntities, "_unmet", return_value=None):
+    with (
+        patch.object(State, "fork", State.copy),
+        patch.object(HopelessEntities, "_unmet_demand", return_value=None),
+    ):
         assert outcome(live, edits) == cheap
 
 

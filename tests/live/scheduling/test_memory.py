@@ -92,7 +92,7 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     gc.disable()  # `ganger` sets a threshold that these Jobs do not reach
     for module, size in FIXED_SIZES:
         monkeypatch.setattr(module, size, 1)
-    monkeypatch.setattr(queue, "_FEW", -100)  # a heap drops its outdated entries at once
+    monkeypatch.setattr(queue, "_SPARE_ENTRIES", -100)  # a heap drops its outdated entries at once
     monkeypatch.setattr(status_reporter, "EXPLAINING_SHARE", 0)  # each refusal is explained
     world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
