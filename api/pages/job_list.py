@@ -45,6 +45,18 @@ class _Row(NamedTuple):
     gpus: int
     cause: ShownFinding | None = None
 
+    @property
+    def first_fact(self) -> str:
+        """The cause's summary and first clause. A clause that ends with a colon goes on in the next."""
+        if self.cause is None:
+            return ""
+        text = self.cause.summary
+        for index, clause in enumerate(self.cause.clauses):
+            text += f" {clause}" if index else f": {clause}"
+            if not clause.endswith(":"):
+                break
+        return text
+
 
 ORDERS: Final[Mapping[str, Callable[[_Row], tuple[int | str, ...]]]] = {
     "job": lambda row: (row.job.namespace, row.job.name),

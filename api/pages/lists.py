@@ -5,7 +5,9 @@ from typing import NamedTuple
 
 from ganger.domain.explaining.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.taints import PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
@@ -118,7 +120,17 @@ def _node(state: State, key: str, _: int) -> _Cells:
         for resource, amount in facts.allocatable.items()
         if resource != "pods"
     )
-    return "cordoned" if facts.unschedulable else "open", (str(used["pods"]), free)
+    return _node_state(facts), (str(used["pods"]), free)
+
+
+def _node_state(facts: NodeFacts) -> str:
+    """The gravest reason for which the node refuses Pods, or `open`."""
+    refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
+    if refusing & {"node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"}:
+        return "NotReady"
+    if facts.unschedulable:
+        return "cordoned"
+    return "tainted" if refusing else "open"
 
 
 def _lane(state: State, entity: str, now: int, *, started: bool) -> str:

@@ -78,17 +78,16 @@ def chart_of(starts: range, moments: Sequence[TimelineMoment], resource: str, sh
     amounts = [each.resources.get(resource, _NOTHING) for each in moments]
     requested = [each.in_use + each.waiting for each in amounts]
     most = max(each.allocatable for each in amounts)
-    # A long queue would leave no height for what is in use, so the chart ends at twice what nodes have.
-    top = max(most, min(max(requested), 2 * most) if most else max(requested))
+    top = max(most, *requested)
     columns = [_column(each, resource, seconds=starts.step < 60 * SECOND) for each in moments]
     return Chart(
         resource=resource,
         starts=starts,
         columns=columns,
-        in_use=_path([each.in_use for each in amounts], top),
-        requested=_path(requested, top),
-        allocatable=_path([each.allocatable for each in amounts], top),
-        scale=list(_scale(resource, most, top, is_cut=max(requested) > top)),
+        in_use=_path([each.in_use for each in amounts], most, top),
+        requested=_path(requested, most, top),
+        allocatable=_path([each.allocatable for each in amounts], most, top),
+        scale=list(_scale(resource, most, top)),
         ticks=ticks(starts.start, starts.stop),
         shown=_shown_column(starts, columns, shown, moments[-1].position),
     )
@@ -130,21 +129,31 @@ def _column_at(columns: Sequence[Column], time: int) -> int:
     return bisect_right(columns, time, key=lambda each: each.time) - 1
 
 
-def _path(amounts: Sequence[int], top: int) -> str:
+def _path(amounts: Sequence[int], allocatable: int, top: int) -> str:
     """A line from left to right, with a step where the amount changes."""
-    depths = [_depth(each, top) for each in amounts]
+    depths = [_depth(each, allocatable, top) for each in amounts]
     return f"M0 {depths[0]:g}" + "".join(f"V{depth:g}h{len(list(run))}" for depth, run in groupby(depths))
 
 
-def _depth(amount: int, top: int) -> float:
-    """How far below the top of the chart an amount is."""
-    return round(HEIGHT - HEIGHT * min(amount, top) / max(top, 1), 1)
+def _depth(amount: int, allocatable: int, top: int) -> float:
+    """How far below the top of the chart an amount is.
+
+    A long queue would leave no height for what is in use. So what nodes have gets at least the lower half,
+    and the upper half then has a scale of its own.
+    """
+    if not 0 < 2 * allocatable < top:
+        share = amount / max(top, 1)
+    elif amount <= allocatable:
+        share = amount / allocatable / 2
+    else:
+        share = (1 + (amount - allocatable) / (top - allocatable)) / 2
+    return round(HEIGHT - HEIGHT * share, 1)
 
 
-def _scale(resource: str, allocatable: int, top: int, *, is_cut: bool) -> Iterator[Tick]:
+def _scale(resource: str, allocatable: int, top: int) -> Iterator[Tick]:
     """What nodes have, and the top of the chart if there is room for both labels."""
-    depth = _depth(allocatable, top)
+    depth = _depth(allocatable, allocatable, top)
     if top and depth >= HEIGHT / 5:
-        yield Tick(0, readable(resource, top) + (" or more" if is_cut else ""))
+        yield Tick(0, readable(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else ""))
     if allocatable:
         yield Tick(depth, f"{readable(resource, allocatable)} {unit(resource)}")

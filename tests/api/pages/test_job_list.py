@@ -8,7 +8,9 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from ganger.api.pages.job_list import JOBS
+from ganger.api.pages.job_list import JOBS, _Row
+from ganger.domain.findings.finding import Effect, Stage
+from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ClusterObserved, NodeAdded
@@ -64,6 +66,33 @@ def busy(api: Api) -> Api:
         api.settle()
         api.clock.advance_to(api.clock.now() + 3_600 * SECOND)
     return api
+
+
+def test_a_cause_goes_on_after_a_colon() -> None:
+    clauses = ("all are in use:", "8 by this job", "another fact")
+    cause = ShownFinding(
+        stage=Stage.CREATION,
+        code="creation.quotaExceeded",
+        status=Effect.BLOCKS,
+        text="",
+        summary="a Pod is refused",
+        clauses=clauses,
+        objects=(),
+        said=None,
+        agrees=None,
+    )
+    assert _Row(None, 0, 0, cause).first_fact == "a Pod is refused: all are in use: 8 by this job"
+
+
+def test_the_list_of_nodes_says_why_a_node_refuses_pods(api: Api) -> None:
+    def tainted(name: str, key: str, effect: str = "NoSchedule") -> dict:
+        return node(name, taints=[{"key": key, "effect": effect}])
+
+    lost = tainted("a", "node.kubernetes.io/unreachable")
+    others = tainted("b", "spare"), tainted("c", "spare", "PreferNoSchedule"), node("d", unschedulable=True)
+    api.served.cluster.apply([lost, *others])
+    states = re.findall(r'class="state (\w+)"', api.client.get("/ui/nodes").text)
+    assert states == ["NotReady", "tainted", "open", "cordoned"]
 
 
 def test_a_row_has_age_gpus_stage_and_cause(busy: Api) -> None:

@@ -74,6 +74,19 @@ def test_attempts_of_a_gang_are_links_one_after_the_other(waited: Api) -> None:
     assert 'rel="next"' not in last
 
 
+def test_a_long_queue_is_drawn_whole_above_what_nodes_have(api: Api) -> None:
+    api.post(NODES, node("n1", gpu=8))
+    for name, gpus in (("runs", 4), ("a", 24), ("b", 20)):
+        api.clock.advance_to(api.clock.now() + 60 * SECOND)
+        api.post(PODS, pod(name, gpu=gpus))
+        api.settle()
+    text = _text(api, "/ui")
+
+    (path,) = re.findall(r'class="requested" d="([^"]+)"', text)
+    assert re.findall(r"V([\d.]+)h", path) == ["100", "75", "25", "0"]
+    assert ">48 (smaller scale)<" in text
+
+
 def test_an_empty_cluster_has_no_chart(api: Api) -> None:
     assert _links(api, "/ui") == ([], [])
 
