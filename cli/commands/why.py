@@ -114,6 +114,8 @@ def command(
         words = _with_full_kind(words, settings.observed)
         settings = replace(settings, observed=replace(settings.observed, kind=split_name(words).kind or ""))
     target = AskedName(words, namespace, options.is_given("namespace"))
+    if server is not None and split_name(words).kind is None:
+        target = _found_on_server(target, settings, server, at)
     if wait is not None:
         from ganger.cli.waiting import RepeatedQuestion, wait_for_start
 
@@ -122,6 +124,14 @@ def command(
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     show(explanation)
     return 0 if (explanation.started if is_job else explanation.placed) else 1
+
+
+def _found_on_server(target: AskedName, settings: Settings, server: str, at: str | None) -> AskedName:
+    """A server needs a kind and a namespace, so look for the name among the jobs that have not started."""
+    from ganger.cli.agents.names import naming
+
+    with open_questions(settings, server) as questions, naming(questions, target, at) as found:
+        return found
 
 
 def _with_full_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[str, ...]:

@@ -3,9 +3,10 @@
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
+from ganger.cli.errors import CannotDo
 from ganger.cli.named_objects import job_in
 from ganger.cli.source.client import Client
-from ganger.cli.targets import AskedName, AskedPeriod, parse_target
+from ganger.cli.targets import AskedName, AskedPeriod, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
 from ganger.queries.past.history import Entry
 from ganger.queries.report.totals import GroupBy, Report
@@ -76,6 +77,8 @@ class RemoteQuestions:
 
 def _in_path(target: AskedName) -> tuple[Kind | str, str, str]:
     """Kind, namespace and name."""
+    if (parts := split_name(target.words)).kind is None:
+        raise CannotDo(f"with --server, a name needs its kind, as in job/{parts.name} or pod/{parts.name}")
     job = job_in(target.words)
     if job is None or job.kind is None:
         return parse_target(target.words, target.namespace)

@@ -124,6 +124,15 @@ def test_history_from_a_server(position: str, reader: str, ganger: Ganger, optio
     assert ganger(*words, "--server", reader) == ganger(*words)
 
 
+def test_why_finds_a_waiting_job_by_its_name_alone(position: str, reader: str, ganger: Ganger) -> None:
+    found = ganger("why", "big", "--server", reader)
+
+    assert (found.code, found.out) == (1, ganger("why", "pg/big", "--server", reader).out)
+    assert "big is podgroup/default/big" in found.err
+    assert "have not started: podgroup/default/big" in ganger.error("why", "bigg", "--server", reader)
+    assert "a name needs its kind, as in job/big" in ganger.error("history", "big", "--server", reader)
+
+
 def test_diff_from_a_server(position: str, reader: str, ganger: Ganger) -> None:
     words = ["diff", "--from", "5", "--to", position]
 
