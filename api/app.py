@@ -71,12 +71,15 @@ class Application(FastAPI):
 
 
 def create_app(
-    clusters: Clusters, allowed_hosts: Collection[str] = (), policy: AccessPolicy | None = None
+    clusters: Clusters,
+    allowed_hosts: Collection[str] = (),
+    policy: AccessPolicy | None = None,
+    title: str = "",
 ) -> FastAPI:
     """The application that serves `clusters`, which the caller closes.
 
     The `Host` of a request must be localhost, an IP address or in `allowed_hosts`. Without a `policy`,
-    every request is allowed.
+    every request is allowed. With a `title`, the pages show it in place of the cluster's name.
     """
     app = Application(
         title="ganger",
@@ -90,6 +93,7 @@ def create_app(
     load_with(plugin_in_packages)
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
+    app.state.title = title
     app.state.slots = AllSlots()
     own = (
         history.router,

@@ -41,11 +41,12 @@ log = logging.getLogger("ganger.server")
 
 
 class Endpoint(NamedTuple):
-    """Where a server listens, and who may use it."""
+    """Where a server listens, and who may use it. Its pages show `title` in place of the cluster's name."""
 
     options: ServerOptions
     listener: socket.socket
     policy: AccessPolicy
+    title: str = ""
 
 
 @contextmanager
@@ -97,7 +98,7 @@ def _run(
     scheduler: SchedulerFigures | None = None,
 ) -> None:
     _allow_connections()
-    options, listener, policy = endpoint
+    options, listener = endpoint.options, endpoint.listener
     with _kept_signals() as signals, closing(clusters):
         if recorder is not None:
             clusters.metrics.registry.register(RecorderMetrics(clusters.default, recorder))
@@ -105,7 +106,7 @@ def _run(
             add_scheduler(clusters.metrics, scheduler)
         url = url_of(listener, tls=options.tls_cert is not None)
         log.info("serving cluster %s of %s at %s", clusters.default, clusters.store.where, url)
-        server = _Server(clusters, options, policy, signals)
+        server = _Server(clusters, endpoint, signals)
         _freeze_present_objects()
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             runner.run(server.serve(sockets=[listener]))
@@ -114,14 +115,13 @@ def _run(
 class _Server(uvicorn.Server):
     """uvicorn, except that answers which follow a log are ended first: they would never end by themselves."""
 
-    def __init__(
-        self, clusters: Clusters, options: ServerOptions, policy: AccessPolicy, signals: list[int]
-    ) -> None:
+    def __init__(self, clusters: Clusters, endpoint: Endpoint, signals: list[int]) -> None:
+        options = endpoint.options
         self._clusters = clusters
         self._signals = signals
         super().__init__(
             uvicorn.Config(
-                create_app(clusters, options.allowed_hosts, policy),
+                create_app(clusters, options.allowed_hosts, endpoint.policy, endpoint.title),
                 ssl_certfile=options.tls_cert,
                 ssl_keyfile=options.tls_key,
                 http=cast(type[asyncio.Protocol], partial(Connection, idle=Idle())),

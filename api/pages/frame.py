@@ -158,7 +158,7 @@ def _here(request: Request) -> str:
 
 def _frame(request: Request, at: str | None) -> dict[str, object]:
     return {
-        "cluster": request.scope.get(KEY, request.app.state.clusters.default),
+        "cluster": request.app.state.title or request.scope.get(KEY, request.app.state.clusters.default),
         "links": Links(request, at),
         "now": Links(request, None),
         "here": _here(request),

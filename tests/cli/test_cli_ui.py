@@ -99,6 +99,7 @@ def test_it_follows_a_cluster(tmp_path: Path) -> None:
             assert client.get(f"{PODS}/early").is_success
             assert "data-stream" in client.get("/ui").text
             first, other = client.get("/ui").text, client.get("/ui?namespace=other").text
+            assert 'title="All clusters">prod</a>' in first
             assert "namespaces that are not recorded are not listed" in first
             assert "in use in the cluster" not in first
             assert "Cannot tell whether a job in namespace other waits" in other

@@ -60,7 +60,8 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
             recorder = None
             run = partial(serve_saved, opened.enter_context(open_observed(observed)), endpoint)
         else:
-            store, recorder = _followed(observed, namespaces, opened)
+            store, recorder, context = _followed(observed, namespaces, opened)
+            endpoint = endpoint._replace(title=context)
             run = partial(serve, store, DEFAULT_CLUSTER, endpoint, worker=False)
         ending = opened.enter_context(Ending(working=True))
         if recorder is not None:
@@ -79,8 +80,8 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
 
 def _followed(
     observed: ObservedCluster, namespaces: tuple[str, ...], opened: ExitStack
-) -> "tuple[str, Recorder]":
-    """A store in a folder that goes with `opened`, and its recorder, which does not run yet."""
+) -> "tuple[str, Recorder, str]":
+    """A store in a folder that goes with `opened`, its recorder, which does not run yet, and the context."""
     from ganger.cli.open_cluster import open_for_writing
     from ganger.live.api_server.client import ApiClient
     from ganger.live.api_server.opening import find_access
@@ -93,7 +94,7 @@ def _followed(
     opened.enter_context(notes_from("ganger.recorder"))
     recorder = Recorder(cluster, client, namespaces=namespaces)
     note(f"following {client.who}")
-    return str(store), recorder
+    return str(store), recorder, access.name
 
 
 def _browse(url: str) -> None:
