@@ -140,7 +140,7 @@ def missed_retries(state: State, now: int) -> list[str]:
     return [
         entity.name
         for entity in state.queue.entities.values()
-        if entity.hold is None
+        if entity.gate is None
         and entity.verdict is not LastOutcome.UNTRIED
         and not state.queue.awake(entity)
         and any(_counts(state, entity, made) for made in fresh_attempt(state, entity.name, now).payloads[1:])

@@ -46,9 +46,9 @@ def _create_above(context: SearchContext) -> Remedy | None:
     """Create the group that the Pods refer to, if it does not exist."""
     entity = context.entity
     lost = (
-        entity.hold is not None
-        and entity.hold.lane is Lane.INCOMPLETE
-        and entity.hold.plugin != OWN_PLUGIN  # the Pods declare the gang themselves, with a wrong minimum
+        entity.gate is not None
+        and entity.gate.lane is Lane.INCOMPLETE
+        and entity.gate.plugin != OWN_PLUGIN  # the Pods declare the gang themselves, with a wrong minimum
         and context.state.group_of(entity.name) is None
     )
     if entity.is_pod or not lost:

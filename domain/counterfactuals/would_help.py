@@ -113,7 +113,7 @@ def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
 def _search(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
     if not context.waiting or fork(()).started:
         return
-    if context.entity.hold is None:
+    if context.entity.gate is None:
         yield from _changes(context, fork)
     else:
         yield from _releases(context, fork)

@@ -95,7 +95,7 @@ def _waiting(question: Question, analysis: Analysis, group: Group, entity: Entit
         note=f"{stands}{_deletion_note(group)}",
     )
     found = finding_of(question.attempt, group.subject)
-    if entity.hold is not None or question.attempt is None or found is None:
+    if entity.gate is not None or question.attempt is None or found is None:
         return analysis
     fitted, untried = given_up(found)
     analysis = replace(
@@ -108,8 +108,8 @@ def _waiting(question: Question, analysis: Analysis, group: Group, entity: Entit
 
 
 def _summary(question: Question, group: Group, entity: Entity) -> str:
-    if entity.hold is not None:
-        return entity.hold.text
+    if entity.gate is not None:
+        return entity.gate.text
     if entity.verdict is LastOutcome.UNTRIED:
         return ""
     found = finding_of(question.attempt, group.subject)

@@ -45,7 +45,7 @@ def next_try_us(state: State, entity: Entity, now: int) -> int | None:
 
 def woken_by(state: State, entity: Entity) -> tuple[str, ...]:
     """The types of events that can cause the next attempt; none if it is due anyway."""
-    if entity.hold is not None:
+    if entity.gate is not None:
         return _freed_by(state, entity)
     if state.others_decide or entity.verdict is LastOutcome.UNTRIED or state.queue.awake(entity):
         return ()
@@ -59,15 +59,15 @@ def woken_by(state: State, entity: Entity) -> tuple[str, ...]:
 
 def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
     """The types of events that can add a gated `entity` to the queue."""
-    assert entity.hold is not None
-    if entity.hold.lane is Lane.INCOMPLETE and entity.hold.plugin != OWN_PLUGIN:
+    assert entity.gate is not None
+    if entity.gate.lane is Lane.INCOMPLETE and entity.gate.plugin != OWN_PLUGIN:
         known = (
             state.group_of(entity.name) is not None
         )  # then its parents form a ring, or there are too many levels
         return ("CompositePodGroupDeleted",) if known else (f"{entity.kind}Added",)
-    if entity.hold.plugin == "GangScheduling":
+    if entity.gate.plugin == "GangScheduling":
         return ("PodAdded", "PodGroupUpdated", *_CHILDREN_OF[entity.kind])
-    if entity.hold.plugin == DynamicResources.name:
+    if entity.gate.plugin == DynamicResources.name:
         return ("ResourceClaimAdded", "ResourceClaimTemplateAdded", "PodUpdated", "PodDeleted")
     return ("PodUpdated", "PodDeleted")
 
@@ -113,7 +113,7 @@ def _because(state: State, first: Entity, second: Entity, holders: Container[str
 
 def next_step_of(state: State, entity: Entity, now: int) -> str:
     """What must happen before `entity` is tried, in one sentence."""
-    if entity.hold is not None:
+    if entity.gate is not None:
         return _held(state, entity)
     if state.others_decide:
         scheduler = next(state.pending_of(entity)).spec.scheduler
@@ -158,15 +158,15 @@ def _grace_of(ending: Iterable[Pod]) -> Phrase:
 
 
 def _held(state: State, entity: Entity) -> str:
-    assert entity.hold is not None
+    assert entity.gate is not None
     if entity.is_pod:
-        return f"it is gated: {entity.hold.text}"
+        return f"it is gated: {entity.gate.text}"
     root = state.group_of(entity.name)
-    if entity.hold.lane is Lane.INCOMPLETE:
-        if entity.hold.plugin == OWN_PLUGIN:
-            return entity.hold.text
+    if entity.gate.lane is Lane.INCOMPLETE:
+        if entity.gate.plugin == OWN_PLUGIN:
+            return entity.gate.text
         if root is not None:
-            return f"its tree has no root: {entity.hold.text}"
+            return f"its tree has no root: {entity.gate.text}"
         return f"{entity.kind} {entity.key} does not exist"
     gated = state.waiting_pods(entity.name).gated
     if gated:
@@ -174,9 +174,9 @@ def _held(state: State, entity: Entity) -> str:
         verb = number_of(len(gated), "has", "have")
         text = f"{len(gated)} of {of_all} {verb} scheduling gates, so the whole group waits"
         return "; ".join((text, *(f"{each} does not exist" for each in _absent(state, entity))))
-    if entity.hold.plugin == "GangScheduling" and root is not None:
+    if entity.gate.plugin == "GangScheduling" and root is not None:
         return _quorum_of(state, root)
-    return f"it is gated: {entity.hold.text}"
+    return f"it is gated: {entity.gate.text}"
 
 
 def _members_below(state: State, entity: Entity) -> int:
@@ -196,15 +196,15 @@ def _quorum_of(state: State, root: Group) -> str:
 
 def missing(state: State, entity: Entity, group: Group) -> tuple[str, ...]:
     """What a gated entity lacks in or above `group`, by name or count; empty if it is not gated."""
-    hold = entity.hold
-    if hold is None:
+    gate = entity.gate
+    if gate is None:
         return ()
-    if hold.lane is Lane.INCOMPLETE:
+    if gate.lane is Lane.INCOMPLETE:
         return _absent(state, entity)
-    if hold.plugin == "SchedulingGates":
+    if gate.plugin == "SchedulingGates":
         gated = (pod for pod in state.pending_of(entity) if pod.spec.gates)
         return (*map(_gates, gated), *_absent(state, entity))
-    if hold.plugin == "GangScheduling":
+    if gate.plugin == "GangScheduling":
         return missing_below(state, group)
     return ()
 

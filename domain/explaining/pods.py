@@ -130,7 +130,7 @@ def _waiting(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
 
 
 def _verdict(pod: Pod, entity: Entity) -> VerdictKind:
-    if entity.hold is not None:
+    if entity.gate is not None:
         return VerdictKind.GATED
     if pod.condition is None or pod.condition.status == "True":
         return VerdictKind.PENDING
@@ -144,14 +144,14 @@ def _verdict(pod: Pod, entity: Entity) -> VerdictKind:
 
 
 def _summary(pod: Pod, entity: Entity) -> str:
-    if entity.hold is not None:
-        return GATED_MESSAGE if pod.spec.gates else entity.hold.text
+    if entity.gate is not None:
+        return GATED_MESSAGE if pod.spec.gates else entity.gate.text
     return "" if pod.condition is None else pod.condition.message
 
 
 def _note(question: Question, pod: Pod, entity: Entity, verdict: VerdictKind) -> str:
     stands = question.next_step or next_step_of(question.state, entity, question.now)
-    if entity.is_pod or entity.hold is not None:
+    if entity.is_pod or entity.gate is not None:
         return stands
     if verdict is VerdictKind.PENDING and entity.attempts:
         return f"it was created after the last attempt of its group; {stands}"

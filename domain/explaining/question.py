@@ -154,7 +154,7 @@ def group_verdict(
         return VerdictKind.SCHEDULED if bound or any(ended[leaf] for leaf in leaves) else VerdictKind.GATED
     if bound:
         return VerdictKind.PARTLY_SCHEDULED
-    if entity.hold is not None:
+    if entity.gate is not None:
         return VerdictKind.GATED
     return _FATES[entity.verdict]
 
@@ -176,7 +176,7 @@ def in_queue(question: Question, analysis: Analysis, entity: Entity) -> Analysis
     """`analysis` with the queue state of `entity`."""
     state, now = question.state, question.now
     due = next_try_us(state, entity, now)
-    hold = entity.hold
+    gate = entity.gate
     return replace(
         analysis,
         entity=entity.name,
@@ -184,7 +184,7 @@ def in_queue(question: Question, analysis: Analysis, entity: Entity) -> Analysis
         attempts=entity.attempts,
         next_try=None if due is None else rfc3339_micro(due),
         woken_by=woken_by(state, entity),
-        hold=None if hold is None else Gate(plugin=hold.plugin, text=hold.text),
+        hold=None if gate is None else Gate(plugin=gate.plugin, text=gate.text),
         cause=cause_of_claim_gate(state, entity),
         line=line_of(state, entity, now),
         attempt=None if question.attempt is None else attempt_part(question.attempt),

@@ -116,8 +116,8 @@ def no_attempt_needed(pod: Pod, awaited: str) -> str:
 
 def waits_for(state: State, entity: Entity, lane: Lane, now: int) -> str:
     """When `entity` is tried; for a gated one, Kubernetes' text."""
-    if entity.hold is not None:
-        return entity.hold.text
+    if entity.gate is not None:
+        return entity.gate.text
     match lane:
         case Lane.ACTIVE:
             return "in the order of the queue"

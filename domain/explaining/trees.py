@@ -88,7 +88,7 @@ def _node(
     entity = question.state.entity_with(group.kind, group.key)
     verdict = group_verdict(question, group, entity, ended)
     own = None if found is None else found.groups.get(group.subject)
-    tried = own if entity is not None and entity.hold is None else None
+    tried = own if entity is not None and entity.gate is None else None
     return TreeNode(
         group=group.subject,
         verdict=verdict,

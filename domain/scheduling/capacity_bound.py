@@ -23,6 +23,8 @@ from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
 
 _MOST_ON_A_NODE: Final = 2**31
+_NO_ENTITY: Final = ""
+"""No entity has this name, so all reservations apply to it."""
 
 
 class CapacityBound:
@@ -36,7 +38,8 @@ class CapacityBound:
     def __init__(
         self, state: State, now: int | None = None, holder: str | None = None, *, backfills: bool = False
     ) -> None:
-        self._state, self._now, self._holder, self._backfills = state, now, holder or "", backfills
+        self._state, self._now, self._backfills = state, now, backfills
+        self._holder = holder or _NO_ENTITY
         self._usages: dict[tuple[str, int], NodeUsage] = {}
         self._counts: dict[tuple[PodShape, str, int], Numbers] = {}
 

@@ -17,7 +17,7 @@ class GroupToTry(NamedTuple):
     it limits the child groups, both running and newly started.
 
     Under the policy `gpu`, `prefers` lists node labels from the widest level down: the group prefers one
-    domain of the last label. If the group has `crews`, they are tried in its place: each crew is one leader
+    domain of the last label. If the group has `leader_subgroups`, they replace it: each is one leader
     with stand-ins for its followers.
     """
 
@@ -28,7 +28,7 @@ class GroupToTry(NamedTuple):
     running: tuple[Running, ...] = ()
     most: int | None = None
     prefers: tuple[str, ...] | None = None
-    crews: "tuple[GroupToTry, ...]" = ()
+    leader_subgroups: "tuple[GroupToTry, ...]" = ()
 
     def lean(self) -> "GroupToTry":
         """A copy in which each descendant gets only its minimum of members or groups."""
@@ -86,7 +86,7 @@ class GroupToTry(NamedTuple):
 
     def sole_shape(self) -> PodShape | None:
         """The shape of all members to try; None if there are several shapes, or no members."""
-        if any(each.crews or each.prefers for each in self.each()):
+        if any(each.leader_subgroups or each.prefers for each in self.each()):
             return None
         shapes = {shape for _, shape in self.all_members()}
         return shapes.pop() if len(shapes) == 1 else None

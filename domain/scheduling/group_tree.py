@@ -283,18 +283,18 @@ def _run_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alon
 
 def _try(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     """Try one group on all nodes of `usage`."""
-    if branch.crews:
-        return _try_crews(branch, usage)
+    if branch.leader_subgroups:
+        return _try_leader_subgroups(branch, usage)
     return _try_members(branch, usage) if branch.is_leaf else _try_children(branch, usage)
 
 
-def _try_crews(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
+def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     """Try each leader with stand-ins for its followers. All of these subgroups must fit.
 
     On success, `placed` includes the stand-ins. A refusal names only real Pods.
     """
     placed: list[Placed] = []
-    for subgroup in branch.crews:
+    for subgroup in branch.leader_subgroups:
         outcome = _run(subgroup, usage, alone=True)
         if not outcome.succeeded:
             forget_assumed(placed, usage)

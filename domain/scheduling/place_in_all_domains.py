@@ -36,7 +36,11 @@ class Filled(NamedTuple):
 
 def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
     """Whether `branch` is a PodGroup for which only the resources of nodes decide where members go."""
-    if not branch.is_leaf or branch.crews or any(pod.nominated is not None for pod, _ in branch.members):
+    if (
+        not branch.is_leaf
+        or branch.leader_subgroups
+        or any(pod.nominated is not None for pod, _ in branch.members)
+    ):
         return False
     shapes = {shape for _, shape in branch.members}
     if any(shape.peer is not None or shape.host_ports or shape.claimant for shape in shapes):

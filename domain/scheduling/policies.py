@@ -13,8 +13,8 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
 from ganger.domain.scheduling.preemption import (
     Candidates,
-    Choice,
     ClearedGroup,
+    VictimChoice,
     candidates_for_pod,
     reprieve_around,
     units_by_node,
@@ -59,7 +59,7 @@ class KubeSchedulerRules(Policy):
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return units_below(self.state, entity.priority) if may_preempt else ()
 
-    def victims_for_group(self, group: ClearedGroup, now: int) -> Choice:
+    def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
         return reprieve_around(self.state, group)
 
     def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:

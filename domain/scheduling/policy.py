@@ -15,7 +15,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 if TYPE_CHECKING:
-    from ganger.domain.scheduling.preemption import Candidates, Choice, ClearedGroup
+    from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, VictimChoice
 
 Attempt: TypeAlias = Callable[[Entity], Decision]
 """Tries an entity, and leaves the State as it is."""
@@ -53,7 +53,7 @@ class Policy(Protocol):
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""
 
-    def victims_for_group(self, group: "ClearedGroup", now: int) -> "Choice":
+    def victims_for_group(self, group: "ClearedGroup", now: int) -> "VictimChoice":
         """Which of the units to evict for a group that fits without all of them."""
 
     def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> "Candidates":

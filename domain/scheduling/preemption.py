@@ -95,7 +95,7 @@ class ClearedGroup(NamedTuple):
     again: Callable[[NodeUsage], Rerun]
 
 
-class Choice(NamedTuple):
+class VictimChoice(NamedTuple):
     """The `victims` of a group, the most important first, and the nominated nodes by Pod."""
 
     victims: Units
@@ -147,7 +147,7 @@ def preempt_for_group(
     )
 
 
-def reprieve_around(state: State, group: ClearedGroup) -> Choice:
+def reprieve_around(state: State, group: ClearedGroup) -> VictimChoice:
     """The group stays on the nodes of its rerun, and the units that are in its way there are the victims."""
     _, pods, units, usage, rerun, _ = group
     placed = [(shape, row) for _, shape, row in rerun.placed]
@@ -156,7 +156,7 @@ def reprieve_around(state: State, group: ClearedGroup) -> Choice:
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
     broken = violating(allowances(state), units)
     victims = find_victims(state, usage, units, broken, placed, rules=pod_rules_apply(state, pods))
-    return Choice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
+    return VictimChoice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
 
 
 def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:

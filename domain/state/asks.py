@@ -23,7 +23,7 @@ def asks_of(state: State, entity: Entity, *, is_refused: bool = True) -> Asks:
 def demand_of(state: State, entity: Entity) -> Demand | None:
     """The least that `entity` needs for an attempt to bind a Pod; None if it cannot be tried."""
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
-    if entity.hold is not None or not pods:
+    if entity.gate is not None or not pods:
         return None
     needed, key = 1, None
     if not entity.is_pod:

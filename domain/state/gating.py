@@ -111,7 +111,7 @@ def _claim_gates(state: State) -> dict[str, QueueGate]:
 
     An observed cluster has no such gates: a missing claim may just not have been read, so the cycle decides.
     """
-    return state.claims.held if state.observed is None else {}
+    return state.claims.gates if state.observed is None else {}
 
 
 def _scheduling_gates(pod: Pod) -> QueueGate:

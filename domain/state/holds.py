@@ -32,6 +32,6 @@ def drop_ended_holds(holds: Holds, queue: Queue) -> None:
     """A hold ends without an event of its own when its gang starts, preempts, is gated or is gone."""
     for name in list(holds):
         entity = queue.entities.get(name)
-        is_refused = entity is not None and entity.hold is None and entity.verdict is LastOutcome.REJECTED
+        is_refused = entity is not None and entity.gate is None and entity.verdict is LastOutcome.REJECTED
         if not (queue.by_demand and is_refused):
             del holds[name]

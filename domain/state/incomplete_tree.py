@@ -37,9 +37,9 @@ def reported(state: State, entity: Entity, pod: Pod) -> Condition:
     """The condition with which `pod` reports that the tree of its `entity` is incomplete."""
     assert pod.group is not None
     assert entity.reports_incomplete_us is not None
-    assert entity.hold is not None
+    assert entity.gate is not None
     began = pod.queued_us if state.schedules else max(entity.reports_incomplete_us, pod.queued_us)
-    text = entity.hold.text if entity.hold.plugin == OWN_PLUGIN else flaw_of(state.root_of(pod.group))
+    text = entity.gate.text if entity.gate.plugin == OWN_PLUGIN else flaw_of(state.root_of(pod.group))
     before = pod.condition
     same = before is not None and before.status == "False"
     since = before.since if before is not None and same else began

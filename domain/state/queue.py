@@ -123,7 +123,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `changed`: the last event about its own Pods and groups.
     - `woken`: the first event about other objects since the last attempt that could help it.
     - `findings`: a digest of what its last attempt found. `findings_at`: the attempt that logged it in full.
-    - `hold`: the gate that keeps it from being tried, or None. It is no reservation of nodes (`State.holds`).
+    - `gate`: what keeps it from being tried, or None.
     - `incomplete_us`: since when its Pods have had no root group; None if they have a root.
     - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
       Only set where ganger schedules a real cluster, or under the policy `gpu`.
@@ -148,7 +148,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     last_attempt: int = 0
     findings: bytes = b""
     findings_at: int = 0
-    hold: QueueGate | None = None
+    gate: QueueGate | None = None
     incomplete_us: int | None = None
     is_short: bool = False
     gpus: int = 0
@@ -169,7 +169,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     @property
     def reports_incomplete_us(self) -> int | None:
         """When the condition of its Pods says that their tree is incomplete; None if it is complete."""
-        if self.incomplete_us is None or self.hold is None or self.hold.lane is not Lane.INCOMPLETE:
+        if self.incomplete_us is None or self.gate is None or self.gate.lane is not Lane.INCOMPLETE:
             return None
         return self.incomplete_us + INCOMPLETE_REPORT_US
 
@@ -272,8 +272,8 @@ class Queue:
         return other
 
     def lane(self, entity: Entity, now: int) -> Lane:
-        if entity.hold is not None:
-            return entity.hold.lane
+        if entity.gate is not None:
+            return entity.gate.lane
         if entity.verdict is LastOutcome.UNTRIED:
             return Lane.ACTIVE
         awake = self.awake(entity)
@@ -315,7 +315,7 @@ class Queue:
         # 2. The policy `gpu` keeps its own lines. An unchanged refused entity waits only there.
         if self.by_demand:
             self._remove_from_lines(name)
-            if entity.hold is None:
+            if entity.gate is None:
                 waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
                 order, demand = entity.order(), self._asks[name].demand if waits_for_capacity else None
                 self.ungated.add(name, order)
@@ -325,7 +325,7 @@ class Queue:
                 if waits_for_capacity:
                     return
         # 3. A gated entity is not tried. Only the time at which it reports an incomplete tree is indexed.
-        if entity.hold is not None:
+        if entity.gate is not None:
             if (reports_incomplete := entity.reports_incomplete_us) is not None:
                 self._push(self._incomplete, (reports_incomplete, version, name))
             return

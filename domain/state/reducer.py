@@ -419,7 +419,7 @@ def _verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, 
     if entity is None or verdict.status != "False" or state.schedules:
         return  # where ganger decides, only its own attempts count
     entity.attempts = max(entity.attempts, verdict.attempts)
-    if entity.hold is None:
+    if entity.gate is None:
         _refused_elsewhere(state, entity, verdict, position)
 
 
@@ -728,7 +728,6 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
             pod.deletion, pod.disruption, pod.revision = None, None, position
         state.add_pod(pod)
         _mark_absence(state, node, position, at)
-    state.recount_gpus()
     state.recount_gpus()
     state.recount_gpus_in_use()
     # 4. Fill the queue again.

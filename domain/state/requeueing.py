@@ -108,9 +108,9 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
 def _set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpus: int, at: int) -> None:
     """Set the gate of `entity`, and the fields by which the policy `gpu` orders it: its GPUs and its wait."""
     policy = state.policy
-    if policy is not None and entity.hold is not None and gate is None:
+    if policy is not None and entity.gate is not None and gate is None:
         entity.timestamp = at  # its wait counts from the removal of its last gate
-    entity.hold = gate
+    entity.gate = gate
     entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
 
 

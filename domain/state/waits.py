@@ -19,7 +19,7 @@ def date_back(state: State, entity: Entity, root: Group | None, newest: Pod) -> 
     """Set the times of `entity`. Of its pending Pods, `newest` came into the log last."""
     wait = newest.wait
     entity.admitted_us = None
-    if wait is None or state.policy is None or entity.hold is not None:
+    if wait is None or state.policy is None or entity.gate is not None:
         return
     entity.admitted_us = wait.admitted
     # Only a Pod that is older than the wait can move it. So a gang is not searched for each of its Pods.

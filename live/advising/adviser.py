@@ -108,7 +108,7 @@ class Adviser:
         entities = state.queue.entities
         self._findings = {name: digest for name, digest in self._findings.items() if name in entities}
         for entity in entities.values():
-            settled = entity.hold is not None and entity.changed <= position
+            settled = entity.gate is not None and entity.changed <= position
             if settled and (advice := advice_on(state, entity, now)) is not None:
                 yield advice
 

@@ -132,7 +132,7 @@ class SecondScheduler:
 
     def _on_refusal(self, entity: Entity) -> ev.Advised | None:
         state = self.state
-        advice = advice_on(state, entity, state.at) if entity.hold is None else None
+        advice = advice_on(state, entity, state.at) if entity.gate is None else None
         if advice is None or advice.agreement == ev.AGREES:
             return advice
         pods = list(state.pending_of(entity))

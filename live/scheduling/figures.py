@@ -17,7 +17,7 @@ class SchedulerFigures:
     obstacle: Callable[[], Obstacle | None] = lambda: None
     """Why the leader cannot bind Pods, or why a standby could not take over."""
     doubts_bindings: bool = False
-    """Whether a binding has failed, and since then neither another binding nor a trial has passed."""
+    """Whether a binding has failed, and since then neither another binding nor a probe has passed."""
     short_gangs: int = 0
     status_failures: int = 0
     dropped_events: int = 0

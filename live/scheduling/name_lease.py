@@ -20,8 +20,8 @@ from ganger.live.read_kinds.published_policy import LEASES, POLICY, policy_annot
 from ganger.live.recording.handover import LOOK_S
 from ganger.live.recording.obstacles import Obstacle
 from ganger.live.scheduling.leading import TRUSTED_S, Lead
+from ganger.live.scheduling.probes import Probe
 from ganger.live.scheduling.requests import Requests, ServerAnswer, WriteRequest
-from ganger.live.scheduling.trials import Trial
 from ganger.worker.clocks import wall_us
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S
@@ -166,14 +166,14 @@ class NameLease:
         return WriteRequest("PATCH", self._path, {"metadata": metadata, "spec": _spec(holder)})
 
 
-def lease_trial(name: str, holder: str) -> Trial:
+def lease_probe(name: str, holder: str) -> Probe:
     """A dry run in which `holder` takes the Lease of the scheduler `name`."""
     name = _OTHER_LEASES.get(name, name)
 
     def obstacle(answer: ServerAnswer) -> Obstacle | None:
         return None if answer.ok or answer.code in _NOT_OFFERED else _failed(name, answer)
 
-    return Trial(_applying(name, holder, "&force=true&dryRun=All"), obstacle)
+    return Probe(_applying(name, holder, "&force=true&dryRun=All"), obstacle)
 
 
 def _applying(name: str, holder: str, options: str = "") -> WriteRequest:

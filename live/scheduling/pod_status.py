@@ -49,7 +49,7 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str
     if pod.spec.gates or pod.deletion is not None:
         return None
     condition = pod.condition
-    if entity.hold is not None:
+    if entity.gate is not None:
         condition = Condition("False", UNSCHEDULABLE, _why_gated(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
@@ -84,12 +84,12 @@ def _is_unknown(state: State, label: str) -> bool:
 
 
 def _why_gated(state: State, entity: Entity) -> str:
-    assert entity.hold is not None
+    assert entity.gate is not None
     group = None if entity.is_pod else state.group_of(entity.name)
-    if group is None or entity.hold.lane is Lane.INCOMPLETE:
-        return entity.hold.text
+    if group is None or entity.gate.lane is Lane.INCOMPLETE:
+        return entity.gate.text
     if state.waiting_pods(entity.name).gated:
-        return f"another Pod of its gang is {entity.hold.text}"
+        return f"another Pod of its gang is {entity.gate.text}"
     if group.kind == POD_GROUP and not state.forest.ready(group):
-        return f"{entity.hold.text}: {state.members_of(group.key).created} of {group.min_count} exist"
-    return entity.hold.text
+        return f"{entity.gate.text}: {state.members_of(group.key).created} of {group.min_count} exist"
+    return entity.gate.text

@@ -21,12 +21,12 @@ from ganger.live.recording.writer import check_same_record
 from ganger.live.scheduling.configuring import Configuring
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.leading import Candidate, Lead
-from ganger.live.scheduling.name_lease import NameLease, lease_trial
+from ganger.live.scheduling.name_lease import NameLease, lease_probe
+from ganger.live.scheduling.probes import MAY_BIND, MAY_READ, Probe, binding_probe
 from ganger.live.scheduling.requests import RequestPool
 from ganger.live.scheduling.rights import check_rights
 from ganger.live.scheduling.status_reporter import Because, StatusReporter
 from ganger.live.scheduling.term import Term
-from ganger.live.scheduling.trials import MAY_BIND, MAY_READ, Trial, binding_trial
 from ganger.live.scheduling.watchdog import TRY_EVERY_S, Watchdog
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
@@ -71,7 +71,7 @@ class Replica:
         self._steady = steady
         self._name = own_name()
         self._candidate = Candidate(cluster.log.store, cluster.log.stream, self._name, steady)
-        self._watchdog = Watchdog(self.progress, self._trials)
+        self._watchdog = Watchdog(self.progress, self._probes)
         self.figures.obstacle = self._watchdog.obstacle
         self._stopped = Flag()
         self._recorder: Recorder | None = None
@@ -172,12 +172,12 @@ class Replica:
                 log.warning("this replica leads")
                 self._recorder.run()
 
-    def _trials(self) -> list[Trial]:
+    def _probes(self) -> list[Probe]:
         """The probes for the watchdog's next round. A standby also probes reading and the name's Lease."""
         found = self._watchdog.obstacle()
         if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
-            return [MAY_BIND, *MAY_READ, lease_trial(self._role.name, self._name)]
-        return [MAY_BIND, binding_trial(self.figures)] if self.figures.doubts_bindings else [MAY_BIND]
+            return [MAY_BIND, *MAY_READ, lease_probe(self._role.name, self._name)]
+        return [MAY_BIND, binding_probe(self.figures)] if self.figures.doubts_bindings else [MAY_BIND]
 
     def _wake(self) -> None:
         if (recorder := self._recorder) is not None:

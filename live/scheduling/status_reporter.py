@@ -176,10 +176,10 @@ class StatusReporter:
         for name, entity in entities.items():
             # A reservation can begin or end without a new attempt, and the condition must follow it.
             is_blocked = has_reservations and bool(reservations_blocking(state, name, entity.priority, now))
-            seen = entity.changed, entity.last_attempt, entity.errors, entity.hold, is_blocked
+            seen = entity.changed, entity.last_attempt, entity.errors, entity.gate, is_blocked
             if self._seen.get(name) != seen:
                 self._seen[name] = seen
-                self._due_us[name] = now if entity.hold is None else self._due_us.get(name, now + SETTLE_US)
+                self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + SETTLE_US)
 
     def _report_short_gang(self, state: State, name: str, now: int) -> None:
         """Report that the gang `name` has fewer bound members than its minimum, or that this has ended."""
@@ -200,7 +200,7 @@ class StatusReporter:
             wanted = wanted_of(state, entity, pod, short, held)
             if wanted is not None:
                 self._pods.want(pod.key, wanted)
-                if entity.hold is not None and wanted.condition is not None:
+                if entity.gate is not None and wanted.condition is not None:
                     self._events.add(pod, FAILED, wanted.condition.message, now)
 
     def _report_refusals(self, turn_context: TurnContext) -> None:
@@ -208,11 +208,11 @@ class StatusReporter:
         state = turn_context.cluster.state
         for name in list(self._refused):
             entity = state.queue.entities[name]
-            cause = "" if entity.hold is not None else self._cause_of(turn_context, entity)
+            cause = "" if entity.gate is not None else self._cause_of(turn_context, entity)
             if cause is None:  # the entity waits for a later turn
                 continue
             del self._refused[name]
-            for pod in state.pending_of(entity) if entity.hold is None else ():
+            for pod in state.pending_of(entity) if entity.gate is None else ():
                 if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
                     self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), turn_context.now)
 

@@ -1,8 +1,8 @@
 """Knows whether the leader can bind Pods, or a standby could take over, and logs when that changes.
 
 The loop reports most obstacles itself. It cannot see that it hangs, or that the API server would refuse a
-request which it is not sending. So a thread watches the loop and sends trials: probe requests that change
-nothing. A replica whose trials fail does not take or keep the lease.
+request which it is not sending. So a thread watches the loop and sends probes: requests that change
+nothing. A replica whose probes fail does not take or keep the lease.
 """
 
 import logging
@@ -17,8 +17,8 @@ from ganger.live.api_server.kubeconfig import Access
 from ganger.live.recording.obstacles import Obstacle, Reason
 from ganger.live.recording.progress import RecorderProgress
 from ganger.live.scheduling.leading import Lead
+from ganger.live.scheduling.probes import Probe
 from ganger.live.scheduling.requests import RequestPool, Requests, ServerAnswer
-from ganger.live.scheduling.trials import Trial
 
 LOOK_S: Final = 0.25
 TRY_EVERY_S: Final = 5
@@ -31,18 +31,18 @@ log = logging.getLogger("ganger.recorder")
 
 
 class Watchdog:
-    """Watches the loop that has `progress`. `trials` returns the trials for the next round."""
+    """Watches the loop that has `progress`. `probes` returns the probes for the next round."""
 
-    def __init__(self, progress: RecorderProgress, trials: Callable[[], list[Trial]]) -> None:
+    def __init__(self, progress: RecorderProgress, probes: Callable[[], list[Probe]]) -> None:
         self.lead: Lead | None = None
         """The Lead of the current term; None for a standby."""
         self._progress = progress
-        self._trials = trials
-        self._asked: list[tuple[Trial, Future[ServerAnswer]]] = []
+        self._probes = probes
+        self._asked: list[tuple[Probe, Future[ServerAnswer]]] = []
         self._due_s = 0.0
         self._refused: Obstacle | None = None
         self._has_failed = False
-        """Whether the last round ended at a failed trial that `is_certain`."""
+        """Whether the last round ended at a failed probe that `is_certain`."""
         self._first_seen_s: dict[tuple[Reason, bool], float] = {}
         self._logged_reasons: set[Reason] = set()
 
@@ -65,14 +65,14 @@ class Watchdog:
 
     @contextmanager
     def watching(self, access: Access) -> Iterator[None]:
-        """The thread runs in the context, and makes its trials with `access`."""
+        """The thread runs in the context, and makes its probes with `access`."""
         ended = Event()
         with closing(RequestPool(access, leads=lambda: True, wake=lambda: None, connections=1)) as requests:
 
             def watch() -> None:
                 while not ended.wait(LOOK_S):
-                    self._run_trials(requests, time.monotonic())
-                    self.tell(time.monotonic())
+                    self._run_probes(requests, time.monotonic())
+                    self.log_obstacle(time.monotonic())
 
             thread = Thread(target=watch, name="watchdog", daemon=True)
             thread.start()
@@ -82,7 +82,7 @@ class Watchdog:
                 ended.set()
                 thread.join()
 
-    def tell(self, now_s: float) -> None:
+    def log_obstacle(self, now_s: float) -> None:
         """Log each reason once while nothing can be bound, and log when the last obstacle has gone."""
         obstacle = self.obstacle()
         task = "take over" if self.lead is None else "bind"
@@ -97,15 +97,15 @@ class Watchdog:
             self._logged_reasons.add(obstacle.reason)
             log.warning("this replica cannot %s (%s): %s", task, obstacle.reason, obstacle.message)
 
-    def _run_trials(self, requests: Requests, now_s: float) -> None:
+    def _run_probes(self, requests: Requests, now_s: float) -> None:
         if not self._asked and now_s >= self._due_s:
-            self._asked = [(trial, requests.send(trial.request)) for trial in self._trials()]
+            self._asked = [(probe, requests.send(probe.request)) for probe in self._probes()]
             self._due_s = now_s + TRY_EVERY_S
         # A round ends at its first obstacle: a silent server would take its time for each request.
         while self._asked and self._asked[0][1].done():
-            trial, answer = self._asked.pop(0)
-            if (found := trial.obstacle(answer.result())) or not self._asked:
+            probe, answer = self._asked.pop(0)
+            if (found := probe.obstacle(answer.result())) or not self._asked:
                 for _, later in self._asked:
                     later.cancel()
                 self._refused, self._asked = found, []
-                self._has_failed = found is not None and trial.is_certain
+                self._has_failed = found is not None and probe.is_certain

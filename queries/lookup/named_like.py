@@ -139,7 +139,7 @@ def _missing_group(state: State, found: Sequence[FoundObject]) -> str | None:
 def _has_wrong_minimum(state: State, pod: Pod) -> bool:
     """Whether the missing group of `pod` needs no object, but its Pods give no minimum that can be read."""
     entity = state.entity_of(pod)
-    return entity is not None and entity.hold is not None and entity.hold.plugin == OWN_PLUGIN
+    return entity is not None and entity.gate is not None and entity.gate.plugin == OWN_PLUGIN
 
 
 def _made_by_one(

@@ -57,7 +57,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
 def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:
     """`waiter` in the queue state that the objects of the cluster show."""
     entity = state.queue.entities[waiter.entity]
-    if entity.hold is not None:
+    if entity.gate is not None:
         return waiter
     # kube-scheduler nominates a Pod for its node while it waits for volumes or devices.
     for pod in (replace(pod, node=pod.nominated) for pod in state.pending_of(entity) if pod.nominated):

@@ -43,7 +43,7 @@ def _likeness(case: Case) -> Hashable:
     if unit is None or unit.entity is None or unit.is_logged or case.shared is None:
         return None
     group, refusal = unit.group, unit.reported.refusal
-    if job.missing or len(unit.pods) != len(job.pods) or unit.entity.hold or state.has_claims(job.pods):
+    if job.missing or len(unit.pods) != len(job.pods) or unit.entity.gate or state.has_claims(job.pods):
         return None
     if group is not None and (group.foreign or group.parent or group.deletion or job.groups != (group,)):
         return None

@@ -115,7 +115,7 @@ def starts(state: State, tree: Tree, where: Where) -> bool:
 def check(objects: list[Manifest]) -> None:
     state = MemoryLog(*objects).state
     (entity,) = state.queue.entities.values()
-    if entity.hold is not None:
+    if entity.gate is not None:
         return
     tree, pods = state.tree_of(entity), list(state.pending_of(entity))
     shown = feasibility(state, entity, state.at)

@@ -131,7 +131,7 @@ def test_a_gang_which_other_devices_would_start_is_not_called_infeasible() -> No
 
 def test_a_plugin_that_is_switched_off_holds_no_pod() -> None:
     cluster = settled(pod("p", resourceClaims=using("missing")))
-    assert cluster.state.queue.entities["Pod/default/p"].hold is not None
+    assert cluster.state.queue.entities["Pod/default/p"].gate is not None
     off = {"multiPoint": {"disabled": [{"name": "DynamicResources"}]}}
     cluster.configure(configuration(profiles=[{"plugins": off}]))
     assert cluster.settle().state.pods["default/p"].node == "n1"

@@ -87,7 +87,7 @@ def _preemptor_is_first(state: State, claim: ResourceClaimFacts, since: int) -> 
     """
     for pod in map(state.pods.__getitem__, state.nominated):
         entity = state.entity_of(pod) if pod.group is None and state.has_claims([pod]) else None
-        if entity is None or entity.hold is not None or entity.snapshot >= since:
+        if entity is None or entity.gate is not None or entity.snapshot >= since:
             continue
         node = state.nodes.facts(pod.nominated) if pod.nominated in state.node_records else None
         if node is not None and claim.is_available_on(node) and state.queue.awake(entity):

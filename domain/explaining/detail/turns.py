@@ -42,7 +42,7 @@ def refused_turn(state: State, entity: Entity, now: int, among: Collection[str] 
 
     None if there is none, or if `entity` cannot be tried.
     """
-    if entity.hold is not None:
+    if entity.gate is not None:
         return None
     try:
         refused = (turn for turn in _turns_now(state, entity, now) if turn.node is None)

@@ -15,7 +15,7 @@ from ganger.domain.state.unread_claims import judged_claimant
 
 def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
     """The first Pod of `entity` with a missing claim; None unless that keeps `entity` out of the queue."""
-    if entity.hold is None or entity.hold.plugin != DynamicResources.name:
+    if entity.gate is None or entity.gate.plugin != DynamicResources.name:
         return None
     for pod in state.pending_of(entity):
         for found in _missing_claims(state, pod):

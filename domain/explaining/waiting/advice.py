@@ -23,7 +23,7 @@ def advice_on(state: State, entity: Entity, now: int) -> ev.Advised | None:
 
     None if it lacks nothing and still is not tried: it has scheduling gates, or it is being deleted.
     """
-    if entity.hold is not None:
+    if entity.gate is not None:
         missing = _missing(state, entity)
         advice = _advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
         return replace(advice, message=missing) if missing else None
@@ -115,8 +115,8 @@ def _advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.A
 
 def _missing(state: State, entity: Entity) -> str:
     """The members or groups that `entity` lacks; empty if there are none."""
-    if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
-        return entity.hold.text
+    if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
+        return entity.gate.text
     root = None if entity.is_pod else state.group_of(entity.name)
     if root is None or not (missing := missing_below(state, root)):
         return ""

@@ -83,7 +83,7 @@ def _has_pods(state: State, group: Group) -> bool:
 
 def contention_of(state: State, entity: Entity) -> Contention | None:
     """What `entity` competes for; None if something else than room holds it back, or it requests nothing."""
-    if entity.hold is not None or not (entity.rejected or state.others_decide):
+    if entity.gate is not None or not (entity.rejected or state.others_decide):
         return None
     shapes = asks_of(state, entity).shapes
     disabled = state.profile_for(state.pending_of(entity)).disabled_filters

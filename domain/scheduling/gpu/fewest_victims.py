@@ -27,9 +27,9 @@ from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.policy import Policy, Units
 from ganger.domain.scheduling.preemption import (
     Candidates,
-    Choice,
     ClearedGroup,
     NodeWithVictims,
+    VictimChoice,
     candidates_for_pod,
     units_by_node,
 )
@@ -56,7 +56,7 @@ class NodeWithCost(NodeWithVictims, frozen=True):
         return (*self.cost, self.node)
 
 
-def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> Choice:
+def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimChoice:
     def attempt(usage: NodeUsage) -> Sequence[Placed]:
         outcome = group.again(usage).outcome
         return () if outcome is None else outcome.placed
@@ -80,7 +80,7 @@ def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> Choice:
         if not found[-1][0].broken:
             break
     _, victims, placed = min(found, key=lambda each: each[:2])
-    return Choice(costs.by_importance(victims), {each.pod.key: each.node for each in placed})
+    return VictimChoice(costs.by_importance(victims), {each.pod.key: each.node for each in placed})
 
 
 def nodes_for_pod(

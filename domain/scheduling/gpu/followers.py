@@ -18,21 +18,27 @@ from ganger.domain.state.state import State
 
 def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> tuple[GroupToTry, ...]:
     """Each of the pending `members` with its followers, as a gang of its own."""
-    crews = []
+    subgroups = []
     for leader, seen in members:
         followers = group.followers_of(leader) or Followers(leader.name, 0)
         stand_ins = [_stand_in(leader, followers, number) for number in range(followers.count)]
         shape = replace(stand_ins[0].spec.shape, peer=seen.peer) if stand_ins else seen
-        crew = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
-        crews.append(GroupToTry(crew, members=((leader, seen), *((each, shape) for each in stand_ins))))
-    return tuple(crews)
+        subgroup = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
+        subgroups.append(
+            GroupToTry(subgroup, members=((leader, seen), *((each, shape) for each in stand_ins)))
+        )
+    return tuple(subgroups)
 
 
 def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
     """The `pending` Pods of `group`, and the stand-ins that are tried with them."""
     if group is None or not leaders_are_enough(state, group):
         return list(pending)
-    return [pod for crew in leader_subgroups(state, group, shaped(state, pending)) for pod, _ in crew.members]
+    return [
+        pod
+        for subgroup in leader_subgroups(state, group, shaped(state, pending))
+        for pod, _ in subgroup.members
+    ]
 
 
 def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:

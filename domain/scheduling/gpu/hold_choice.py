@@ -35,14 +35,14 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 
-class Choice(NamedTuple):
+class HoldChoice(NamedTuple):
     """The capacity to hold. `room` is sorted by node, and is expected to be free at `end_us`."""
 
     room: tuple[HeldRoom, ...]
     end_us: int
 
 
-NO_ROOM: Final = Choice((), NEVER)
+NO_ROOM: Final = HoldChoice((), NEVER)
 
 
 class Candidate:
@@ -54,7 +54,7 @@ class Candidate:
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
         state = forecast.state
         self._forecast, self._entity, self._kept = forecast, entity, kept
-        self._choices: dict[tuple[str, ...] | None, Choice] = {}
+        self._choices: dict[tuple[str, ...] | None, HoldChoice] = {}
         self._pods = members_of(state, entity) if len(state.nodes) else []
         self._members = _by_count(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
@@ -81,13 +81,13 @@ class Candidate:
         state = self._forecast.state
         return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
 
-    def soonest(self, among: tuple[str, ...] | None = None) -> Choice:
+    def soonest(self, among: tuple[str, ...] | None = None) -> HoldChoice:
         """The capacity expected to be free first. With `among`, other nodes count only if free now."""
         if among not in self._choices:
             self._choices[among] = self._choose(among)
         return self._choices[among]
 
-    def _choose(self, among: Collection[str] | None) -> Choice:
+    def _choose(self, among: Collection[str] | None) -> HoldChoice:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
         if not self.eligible.any() or (not entity.is_pod and _will_lack_pods(state, entity, pods)):
             return NO_ROOM
@@ -97,7 +97,7 @@ class Candidate:
         leave_out_gpus(usage, self._wrong_gpus)
         root = _to_try(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
-        is_plain = root.is_leaf and len(plain) == 1 and not root.crews and not (key and root.bound)
+        is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
         # 2. Where resources alone decide, count the Pods that fit on each node. That is far faster.
         if is_plain and not any(
             s.claimant or s.host_ports or topology_counts(usage, s) for s in self._shapes
@@ -107,7 +107,7 @@ class Candidate:
             wanted = Wanted(entity.name, plain.pop(), root.group.min_count - root.bound, entity.timestamp)
             shares, end = shares_for_shape(forecast, usage, wanted, rows, among)
             counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
-            return Choice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
+            return HoldChoice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
         # 3. Otherwise, try the gang with the filters, without the Pods that are expected to end first.
         if usage.claims is not None and any(_is_counted(state, pod) for pod in pods):
             usage.claims.ignore(DynamicResources.name)
@@ -128,9 +128,9 @@ class Candidate:
             HeldRoom(node=n, pod=pod, followers=f, pods=count)
             for (n, pod, f), count in sorted(places.items())
         )
-        return Choice(tuple(room), end)
+        return HoldChoice(tuple(room), end)
 
-    def is_as_good(self, held: Sequence[HeldRoom], choice: Choice) -> bool:
+    def is_as_good(self, held: Sequence[HeldRoom], choice: HoldChoice) -> bool:
         """Whether the `held` capacity serves as well as `choice`. If so, the hold does not move."""
         forecast, name, rows = self._forecast, self._entity.name, self._forecast.state.nodes.arranged().row
         return (

@@ -35,7 +35,7 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.draining import HAS_ROOM, in_the_way
 from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast, cache_by_node
-from ganger.domain.scheduling.gpu.hold_choice import Candidate, Choice, endings_before, shares_of
+from ganger.domain.scheduling.gpu.hold_choice import Candidate, HoldChoice, endings_before, shares_of
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.policy import Attempt
@@ -45,7 +45,7 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 
 
-class Obstacle(enum.StrEnum):
+class NoHoldReason(enum.StrEnum):
     OFF = "off"
     TOO_YOUNG = "tooYoung"
     TOO_LONG = "tooLong"
@@ -60,7 +60,7 @@ class NoHold(NamedTuple):
     too long.
     """
 
-    reason: Obstacle
+    reason: NoHoldReason
     until_us: int | None = None
     holder: str | None = None
     expected_end_us: int | None = None
@@ -137,16 +137,16 @@ def next_review(state: State, now: int) -> int | None:
 def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
     """Why the refused `entity` holds no nodes; None if it holds some, is about to, or needs no hold."""
     if state.policy is None or (begin := begin_of_hold(state.policy, entity)) is None:
-        return NoHold(Obstacle.OFF)
+        return NoHold(NoHoldReason.OFF)
     review = _review_at(state, now)
     if entity.name in state.holds or not review.needs_hold(entity):
         return None
     if not fits_when_others_end(state, entity):
-        return NoHold(Obstacle.NEVER_FITS)
+        return NoHold(NoHoldReason.NEVER_FITS)
     if now < begin:
-        return NoHold(Obstacle.TOO_YOUNG, begin)
+        return NoHold(NoHoldReason.TOO_YOUNG, begin)
     found = review.outcome_for(entity)
-    if isinstance(found, Choice):
+    if isinstance(found, HoldChoice):
         return None
     if found.expected_end_us is None:
         return found
@@ -192,7 +192,7 @@ class _Review:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
         self._contenders = _first_in_lines(state)
-        self._outcomes: dict[str, Choice | NoHold] = {}
+        self._outcomes: dict[str, HoldChoice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
         """The gangs that should hold nodes, each with the nodes that are eligible for it."""
         for entity in sorted(
@@ -201,7 +201,7 @@ class _Review:
             if self.needs_hold(entity):
                 candidate = self._candidate(entity)
                 found = self._outcomes[entity.name] = self._decide(entity, candidate)
-                if isinstance(found, Choice) and found.end_us != HAS_ROOM:
+                if isinstance(found, HoldChoice) and found.end_us != HAS_ROOM:
                     self._holders.append((entity, candidate.eligible))
                     # Once every node is eligible for some holder, no later gang can hold.
                     if reduce(or_, (nodes for _, nodes in self._holders)).all():
@@ -214,20 +214,20 @@ class _Review:
     def needs_hold(self, entity: Entity) -> bool:
         """Whether `entity` is refused, not gated, below its minimum, and has no capacity kept for it."""
         state = self._state
-        if entity.verdict is not LastOutcome.REJECTED or entity.hold is not None:
+        if entity.verdict is not LastOutcome.REJECTED or entity.gate is not None:
             return False
         if any(entity.name in each.entities for each in self._kept):
             return False
         return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
 
-    def outcome_for(self, entity: Entity) -> Choice | NoHold:
+    def outcome_for(self, entity: Entity) -> HoldChoice | NoHold:
         """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
         return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(entity))
 
-    def changes(self) -> Iterator[tuple[str, Choice | None]]:
+    def changes(self) -> Iterator[tuple[str, HoldChoice | None]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
         holds = self._state.holds
-        chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, Choice)}
+        chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, HoldChoice)}
         yield from ((name, each) for name, each in chosen.items() if each.end_us == HAS_ROOM)
         yield from ((name, None) for name in sorted(holds) if name not in chosen)
         for name, each in chosen.items():
@@ -249,11 +249,11 @@ class _Review:
             candidates[key] = (earlier and earlier.again(forecast, kept)) or Candidate(forecast, entity, kept)
         return candidates[key]
 
-    def _decide(self, entity: Entity, candidate: Candidate) -> Choice | NoHold:
+    def _decide(self, entity: Entity, candidate: Candidate) -> HoldChoice | NoHold:
         # An earlier holder excludes every gang that could use one of its eligible nodes.
         for holder, nodes in self._holders:
             if _turn(holder) < _turn(entity) and (nodes & candidate.eligible).any():
-                return NoHold(Obstacle.OTHER_HOLDS, holder=holder.name)
+                return NoHold(NoHoldReason.OTHER_HOLDS, holder=holder.name)
         # Rule 1 of the module: keep the held nodes, or trade them for free nodes.
         if (held := self._state.holds.get(entity.name)) is not None:
             choice = candidate.soonest(tuple(sorted({each.node for each in held.room})))
@@ -263,10 +263,10 @@ class _Review:
         # Rule 2: choose among all nodes. If that hold would take too long, rule 3 applies.
         choice = candidate.soonest()
         if not choice.room:
-            return NoHold(Obstacle.NEVER_FITS)
+            return NoHold(NoHoldReason.NEVER_FITS)
         if self.now < self._unlimited_until(entity) or self._is_in_time(choice.end_us, entity.timestamp):
             return choice
-        return NoHold(Obstacle.TOO_LONG, expected_end_us=choice.end_us)
+        return NoHold(NoHoldReason.TOO_LONG, expected_end_us=choice.end_us)
 
     def _is_in_time(self, end: int, since: int) -> bool:
         """Whether the credit from `since` until now is at least `holdFactor` times the wait until `end`."""
@@ -292,7 +292,7 @@ class _Review:
             times += ends_of_kept_room(self._state, self._policy)
         for name, found in self._outcomes.items():
             entity = self._state.queue.entities[name]
-            if isinstance(found, Choice):
+            if isinstance(found, HoldChoice):
                 way = endings_before(Forecast(self._state, self.now), name, found.room)
                 times.append(self._unlimited_until(entity))
                 for since in (self._stays_since(entity), entity.timestamp):

@@ -44,7 +44,7 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     found: list[Reservation] = []
     for job in _expecting(state):
         entity = state.queue.entities.get(job.subject)
-        waits = entity is not None and entity.hold is None
+        waits = entity is not None and entity.gate is None
         shares: list[NodeReservation] = []
         elsewhere: Counter[PodShape] = Counter()
         kept: list[tuple[int, int | None, Purpose]] = []

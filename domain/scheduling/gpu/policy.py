@@ -18,7 +18,7 @@ from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
-from ganger.domain.scheduling.preemption import Candidates, Choice, ClearedGroup
+from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, VictimChoice
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -66,7 +66,7 @@ class GpuRules(Policy):
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return evictable_units(self.state, entity.name, entity.priority, now, may_preempt=may_preempt)
 
-    def victims_for_group(self, group: ClearedGroup, now: int) -> Choice:
+    def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
         return victims_for_group(self, group, now)
 
     def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:

@@ -11,5 +11,5 @@ def prepared(state: State, branch: GroupToTry) -> GroupToTry:
     """`branch` with the rack that it asks for, and with stand-ins for the Pods that will follow its own."""
     branch = with_rack(state, branch)
     if branch.is_leaf and leaders_are_enough(state, branch.group):
-        return branch._replace(crews=leader_subgroups(state, branch.group, branch.members))
+        return branch._replace(leader_subgroups=leader_subgroups(state, branch.group, branch.members))
     return branch

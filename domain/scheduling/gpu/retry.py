@@ -41,7 +41,7 @@ def next_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
         # 3. The attempt of a new or changed entity is logged, whatever it finds.
         if entity is due or queue.lane(entity, now) is Lane.ACTIVE:
             return attempt(entity)
-        if not entity.rejected or entity.hold is not None:
+        if not entity.rejected or entity.gate is not None:
             continue
         # 4. A refused entity is tried, unless an equal attempt has failed since the last change.
         if (key := _attempt_key(state, entity, now)) in refused_again:

@@ -18,7 +18,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.victim_costs import Tally, VictimCosts
-from ganger.domain.scheduling.gpu.victim_resources import Demand, Free, Resources
+from ganger.domain.scheduling.gpu.victim_resources import Free, PodDemand, Resources
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import Placed
 from ganger.domain.scheduling.placements import candidates
@@ -51,7 +51,7 @@ class Planner:
     ) -> None:
         self._costs, self._resources, self._cleared = costs, resources, cleared
         self._wanted = {each.pod.key for each in placed}
-        self._demands: dict[PodShape, Demand] = {}
+        self._demands: dict[PodShape, PodDemand] = {}
         for shape, first in {each.shape.without_claims: each.shape for each in reversed(placed)}.items():
             rows = frozenset(np.flatnonzero(feasible(cleared, first)).tolist())
             demand = resources.demands[shape]
@@ -73,7 +73,7 @@ class Planner:
     def _plan(
         self, group: GroupToTry, rows: frozenset[int], start: Plan, pool: frozenset[int]
     ) -> Plan | None:
-        below = [each for each in group.crews or group.children if self._is_wanted(each)]
+        below = [each for each in group.leader_subgroups or group.children if self._is_wanted(each)]
         members = () if below else group.members
         shapes = Counter(shape.without_claims for pod, shape in members if pod.key in self._wanted)
 
@@ -85,7 +85,9 @@ class Planner:
                 plan = further
             for shape, count in shapes.items():
                 demand = self._demands[shape]
-                if not self._make_room(plan, Demand(count, demand.amounts, demand.rows & part), shape, pool):
+                if not self._make_room(
+                    plan, PodDemand(count, demand.amounts, demand.rows & part), shape, pool
+                ):
                     return None
             return plan
 
@@ -99,7 +101,7 @@ class Planner:
     def _is_wanted(self, group: GroupToTry) -> bool:
         return any(pod.key in self._wanted for pod, _ in group.all_members())
 
-    def _make_room(self, plan: Plan, demand: Demand, shape: PodShape, pool: frozenset[int]) -> bool:
+    def _make_room(self, plan: Plan, demand: PodDemand, shape: PodShape, pool: frozenset[int]) -> bool:
         """Add victims and the Pods of `demand` to `plan`; return whether all Pods fit."""
         costs, resources, most = self._costs, self._resources, self._most[shape]
         lacking, planned = demand.pods, Counter[int]()
@@ -152,7 +154,7 @@ class Planner:
         return not lacking
 
     def _offer(
-        self, plan: Plan, demand: Demand, row: int, pool: frozenset[int], lacking: int
+        self, plan: Plan, demand: PodDemand, row: int, pool: frozenset[int], lacking: int
     ) -> Offer | None:
         """The victims that let one more Pod fit on `row`; None if `pool` has no such victims."""
         costs, resources = self._costs, self._resources

@@ -20,7 +20,7 @@ Free: TypeAlias = dict[int, Amounts]
 """What is free, by row, on the nodes that have changed."""
 
 
-class Demand(NamedTuple):
+class PodDemand(NamedTuple):
     """So many `pods` of one shape. Each takes `amounts`, and may go to one of `rows`."""
 
     pods: int
@@ -44,7 +44,7 @@ class Resources:
         asked = {shape: {usage.columns.column[PODS]: 1, **dict(usage.ask(shape).columns)} for shape in wanted}
         columns = sorted(set().union(*asked.values()))
         self.demands = {
-            shape: Demand(
+            shape: PodDemand(
                 pods,
                 [asked[shape].get(column, 0) for column in columns],
                 frozenset(np.flatnonzero(eligibility(usage, shape).allowed).tolist()),
@@ -81,7 +81,7 @@ class Resources:
             self._units_on[row] = list(dict.fromkeys(self._unit[self._row == row].tolist()))
         return self._units_on[row]
 
-    def room_now(self, demand: Demand) -> dict[int, int]:
+    def room_now(self, demand: PodDemand) -> dict[int, int]:
         """How many Pods of `demand` fit without victims, on each row where some do."""
         rooms = demand.rooms(self._free)
         return {row: int(rooms[row]) for row in demand.rows.intersection(np.flatnonzero(rooms).tolist())}
@@ -95,7 +95,7 @@ class Resources:
                 changed[row] = list(map(add if evicted else sub, before, amounts))
         return changed
 
-    def gain(self, demand: Demand, free: Free, changed: Free) -> int:
+    def gain(self, demand: PodDemand, free: Free, changed: Free) -> int:
         """How many more Pods of `demand` fit after the change."""
         return sum(
             demand.room(after) - demand.room(free.get(row) or self.free[row])
@@ -104,7 +104,7 @@ class Resources:
         )
 
     def estimates(
-        self, demand: Demand, free: Free, pool: frozenset[int], gone: set[int]
+        self, demand: PodDemand, free: Free, pool: frozenset[int], gone: set[int]
     ) -> Iterable[tuple[int, ...]]:
         """One tuple for each node on which a Pod fits without the units of `pool` that are not `gone` yet.
 

@@ -18,7 +18,7 @@ class ClaimIndex:
         self._pods_on: dict[str, dict[str, VolumeNeeds]] = {}
         self._users: dict[str, dict[str, None]] = {}
         self.cluster = ClaimCluster(volumes, devices, self._pods_on, self._users)
-        self.held: dict[str, QueueGate] = {}
+        self.gates: dict[str, QueueGate] = {}
         """The gates of the pending Pods that wait for a claim (PreEnqueue), by the key of the Pod."""
         self._named_by: dict[str, tuple[str, ...]] = {}
         self._pending: dict[str, dict[str, None]] = {}
@@ -28,7 +28,7 @@ class ClaimIndex:
         other._pods_on.update((node, pods.copy()) for node, pods in self._pods_on.items())
         other._users.update((claim, pods.copy()) for claim, pods in self._users.items())
         other._pending = {claim: pods.copy() for claim, pods in self._pending.items()}
-        other.held, other._named_by = self.held.copy(), self._named_by.copy()
+        other.gates, other._named_by = self.gates.copy(), self._named_by.copy()
         return other
 
     @property
@@ -53,10 +53,10 @@ class ClaimIndex:
             self._pending.setdefault(claim, {})[pod.key] = None
         for plugin in claim_plugins(profile):
             if (text := plugin.pre_enqueue(pod, self.cluster)) is not None:
-                self.held.setdefault(pod.key, QueueGate(Lane.GATED, plugin.name, text))
+                self.gates.setdefault(pod.key, QueueGate(Lane.GATED, plugin.name, text))
 
     def remove_pending(self, pod: str) -> None:
-        self.held.pop(pod, None)
+        self.gates.pop(pod, None)
         for claim in self._named_by.pop(pod):
             _drop(self._pending, claim, pod)
 

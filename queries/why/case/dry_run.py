@@ -97,7 +97,7 @@ class DryRun:
             return None
         if self.opinion is None:
             lacks_group = (
-                entity is not None and entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE
+                entity is not None and entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE
             )
             if entity and lacks_group and self.reported.refusal and not was_read(cluster, state, entity.name):
                 return Doubt(f"{title(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,))

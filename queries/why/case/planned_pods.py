@@ -126,7 +126,7 @@ class _Planner:
         if trial.state.policy is None:
             trial.assume([replace(trial.state.config, gpu=GpuPolicy())])
         entity = trial.state.queue.entities.get(self._leaves[0].subject)
-        if entity is None or entity.hold is not None or not leaders_are_enough(trial.state, self._leaves[0]):
+        if entity is None or entity.gate is not None or not leaders_are_enough(trial.state, self._leaves[0]):
             return None
         return PlannedJob(trial, entity, is_led=True)
 

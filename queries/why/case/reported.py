@@ -141,10 +141,10 @@ class Reported:
         """Why its scheduler holds it without a message: a ResourceClaim is missing, and not only unread."""
         for pod in (
             self.unit.pods
-            if self.refusal is None and self.unit.entity and self.unit.entity.hold is None
+            if self.refusal is None and self.unit.entity and self.unit.entity.gate is None
             else ()
         ):
-            hold = self.state.claims.held.get(pod.key)
-            if hold is not None and not any(unread_for_devices(self.state, pod)):
-                return Gate(plugin=hold.plugin, text=hold.text)
+            gate = self.state.claims.gates.get(pod.key)
+            if gate is not None and not any(unread_for_devices(self.state, pod)):
+                return Gate(plugin=gate.plugin, text=gate.text)
         return None

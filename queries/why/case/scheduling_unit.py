@@ -73,7 +73,7 @@ class SchedulingUnit(PendingPods):
         if self.entity is None:
             return Standing.DONE
         if self.is_logged:
-            if self.entity.hold is not None:
+            if self.entity.gate is not None:
                 return Standing.GATED
             is_new = self.entity.verdict is LastOutcome.UNTRIED or self.logged.verdict is VerdictKind.PENDING
             return Standing.UNTRIED if is_new else Standing.REFUSED
@@ -113,7 +113,7 @@ class SchedulingUnit(PendingPods):
     def _refusal_now(self) -> GroupAttempted | None:
         """The policy `gpu` logs no refusal that only repeats, so the figures of the last one can be old."""
         entity = self.entity
-        if self.state.policy is None or entity is None or entity.hold is not None:
+        if self.state.policy is None or entity is None or entity.gate is not None:
             return None
         if entity.verdict is not LastOutcome.REJECTED:
             return None

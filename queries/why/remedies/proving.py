@@ -128,7 +128,7 @@ class _RemedyTests:
         own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
         goal = Ref.of(plan.entity.name) if own else case.ref
         trial = under_published_policy(plan.trial, plan.entity)
-        if case.state.observed is not None and plan.entity.hold is None:
+        if case.state.observed is not None and plan.entity.gate is None:
             attempt = trial.decide(trial.state.queue.entities[plan.entity.name]).attempt
             if attempt.outcome == "scheduled":
                 return

@@ -119,7 +119,7 @@ def _refused(case: Case) -> dict[PodShape, list[Pod]]:
     by_shape: dict[PodShape, list[Pod]] = defaultdict(list)
     for entity in case.state.queue.entities.values():
         pods: Iterator[Pod] = case.state.pending_of(entity)
-        if entity.hold is None and (pod := next(pods, None)) is not None:
+        if entity.gate is None and (pod := next(pods, None)) is not None:
             by_shape[pod.spec.shape].append(pod)
     return by_shape
 

@@ -136,11 +136,11 @@ class DryRunScheduler:
             trial = if_admitted(trial, group)
             state = trial.state
             entity = self._entity(state)
-        if entity is not None and entity.hold is not None and self.single and group is not None:
+        if entity is not None and entity.gate is not None and self.single and group is not None:
             trial = one_by_one(trial.fork(), group)
             state = trial.state
             entity = self._entity(state)
-        if entity is None or entity.hold is not None:
+        if entity is None or entity.gate is not None:
             return None
         if group is None or not group.foreign:
             return self._tried(state, entity)
@@ -213,7 +213,7 @@ class DryRunScheduler:
     def _is_tried(self, state: State) -> bool:
         """Whether its scheduler may try it in `state`. kube-scheduler tries no gang that lacks members."""
         entity, group = self._entity(state), self._group(state)
-        return entity is None or entity.hold is None or group is None or group.foreign
+        return entity is None or entity.gate is None or group is None or group.foreign
 
     def _refuses(self, state: State) -> bool | None:
         opinion = self.on(state)

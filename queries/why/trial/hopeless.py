@@ -108,7 +108,7 @@ class HopelessEntities:
         """
         queue, order = self._state.queue, policy_of(self._state).order(now)
         last = order(own)
-        ahead = (each for each in queue.entities.values() if each.hold is None and order(each) < last)
+        ahead = (each for each in queue.entities.values() if each.gate is None and order(each) < last)
         woken = (each for each in ahead if queue.by_demand or queue.awake(each))
         demands = (found.demand for each in woken if (found := self._demands.of(self._state, each)))
         shares = (

@@ -21,9 +21,9 @@ def under_published_policy(given: Trial, goal: Entity) -> Trial:
         return given.fork()
     config = replace(state.config, gpu=policy, retry="onChange")
     trial = given.fork().assume([*state.observed.handed_to((pod.spec.scheduler,)), config])
-    if (same := trial.state.queue.entities.get(goal.name)) is None or same.hold != goal.hold:
+    if (same := trial.state.queue.entities.get(goal.name)) is None or same.gate != goal.gate:
         return given.fork()  # ganger schedule groups or gates these Pods in another way
-    ready = (each for each in trial.state.queue.entities.values() if each.hold is None)
+    ready = (each for each in trial.state.queue.entities.values() if each.gate is None)
     for entity in sorted(ready, key=lambda each: (-each.priority, each.timestamp, each.arrival))[:_OLDEST]:
         attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
         if attempt.outcome == "unschedulable":

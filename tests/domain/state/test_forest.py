@@ -118,7 +118,7 @@ def test_who_waits_waits_as_one_entity_per_root(steps: list[ForestStep]) -> None
         assert entity.arrival == state.pods[pods[0]].arrival
         _, end = plain_chain(state, str(state.pods[pods[0]].group))
         root = state.group_of(name)
-        lane = None if entity.hold is None else entity.hold.lane
+        lane = None if entity.gate is None else entity.gate.lane
         if together.gated:
             assert lane is Lane.GATED
         elif end is not None:
@@ -287,7 +287,7 @@ def test_a_tree_is_cut_below_what_is_too_deep() -> None:
 
 
 def hold_of(story: MemoryLog) -> list[str]:
-    return [entity.hold.text for entity in story.state.queue.entities.values() if entity.hold is not None]
+    return [entity.gate.text for entity in story.state.queue.entities.values() if entity.gate is not None]
 
 
 QUORUM = 'waiting for composite pod group "root" tree to meet quorum'

@@ -382,7 +382,7 @@ def test_what_wakes_whom(waiter: str, change: Callable[[], ev.Payload], wakes: f
     assert not story.state.queue.awake(entity)
     story.append(change())
     after = story.state.queue.entities.get(name)
-    awake = after is None or after.hold is not None or story.state.queue.awake(after)
+    awake = after is None or after.gate is not None or story.state.queue.awake(after)
     assert awake is (waiter in wakes)
 
 

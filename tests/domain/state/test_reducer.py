@@ -338,7 +338,7 @@ def test_a_lowered_minimum_is_felt_at_once_and_a_raised_one_too() -> None:
     story.append(fact(group("g", 2), "Updated")).wait(2).decide()
     assert sum(each.node is not None for each in story.state.pods.values()) == 2
     story.append(fact(group("g", 9), "Updated"))
-    assert story.state.queue.entities[GANG].hold is not None
+    assert story.state.queue.entities[GANG].gate is not None
 
 
 def test_nominations_come_and_go() -> None:

@@ -315,6 +315,6 @@ def test_nobody_rests_who_could_start(seed: int) -> None:
         town.story.wait(60).decide()
         state = town.story.state
         for name, entity in state.queue.entities.items():
-            if entity.hold is None and not state.queue.awake(entity):
+            if entity.gate is None and not state.queue.awake(entity):
                 assert not could_start(state, name, town.story.now), name
     assert encode_state(decode_state(encode_state(state))) == encode_state(state)

@@ -98,7 +98,7 @@ def _view(state: State, verdicts: frozenset[tuple[str, ...]]) -> View:
         },
         {key: (group.uid, group.min_count, group.priority) for key, group in state.groups.items()},
         {key: record.uid for key, record in state.node_records.items()},
-        {name: entity.hold and entity.hold.text for name, entity in state.queue.entities.items()},
+        {name: entity.gate and entity.gate.text for name, entity in state.queue.entities.items()},
         verdicts,
     )
 

@@ -52,7 +52,7 @@ def check_not_in_vain(state: State, attempt: ev.GroupAttempted, now: int) -> Non
         deleted = ev.PodDeleted(key=key, uid=pod.uid, group=pod.group, node=pod.node)
         fold(gone, [ev.Event(gone.position + 1, now, deleted)])
     entity = gone.queue.entities.get(attempt.entity)
-    if entity is None or entity.hold is not None:
+    if entity is None or entity.gate is not None:
         return
     waiting = list(gone.pending_of(entity))
     nominated = {pod.key: pod.nominated for pod in waiting if pod.nominated is not None}

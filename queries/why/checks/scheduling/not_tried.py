@@ -69,14 +69,14 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
         lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
         return _finding(unit, "missingClaim", lacks, (unit.reported.claim_gate.text,))
     stands = next_step_of(case.state, entity, case.now)
-    if entity.hold is not None and entity.hold.lane is Lane.INCOMPLETE:
-        if entity.hold.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
+    if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
+        if entity.gate.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
             found = _finding(unit, "refusedTopology", ("ganger cannot honour its topology",), (stands,))
             instead = (
                 "require one node label for the whole gang, or make the topology a preferred or soft one"
             )
             return replace(found, remedies=advice("fixTopology", instead))
-        if entity.hold.plugin == OWN_PLUGIN:
+        if entity.gate.plugin == OWN_PLUGIN:
             found = _finding(unit, "minimum", ("its minimum cannot be read",), (stands,))
             return replace(
                 found, remedies=advice("fixMinimum", "correct it in the Pods and in their template")

@@ -10,7 +10,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.scheduling.gpu.holds import NoHold, Obstacle, why_no_hold
+from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, why_no_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.deadlines import latest_end
@@ -102,7 +102,7 @@ def _holds_later(case: Case) -> Iterator[Finding]:
     if FreeRoom(state, is_empty=True).places(pods) < min(needed, len(pods)):
         return
     found = why_no_hold(state, entity, case.now)
-    if has_unlogged_holds(case) and (found is None or found.reason is not Obstacle.TOO_YOUNG):
+    if has_unlogged_holds(case) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
         yield _finding("holdsLater", "cannot tell whether it holds nodes", (UNLOGGED,))
     elif found is not None:
         yield _finding("holdsLater", "it holds no nodes", *_why_not(case, entity, found))
@@ -111,10 +111,10 @@ def _holds_later(case: Case) -> Iterator[Finding]:
 def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
     if found.holder is not None:
         yield waiting_job(case, found.holder), " comes first, and needs the same nodes"
-    elif found.reason is Obstacle.TOO_LONG:
+    elif found.reason is NoHoldReason.TOO_LONG:
         waited = duration(case.now - entity.timestamp)
         yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
-    elif found.reason is Obstacle.NEVER_FITS:
+    elif found.reason is NoHoldReason.NEVER_FITS:
         if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
             yield ("it would not fit if the other jobs ended",)
         else:  # Pods are placed one by one and never moved, which can miss a placement

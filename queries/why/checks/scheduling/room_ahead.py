@@ -70,7 +70,7 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
     plan = planned(case)
     if plan.reason:
         yield replace(_cannot_tell(plan.reason), repeats=_WHY_NO_PODS)
-    if plan.entity is None or plan.entity.hold is not None:
+    if plan.entity is None or plan.entity.gate is not None:
         return
     before, decision = plan.trial.state, plan.trial.decide(plan.entity)
     if decision.attempt.outcome == "scheduled":

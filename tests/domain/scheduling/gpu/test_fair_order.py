@@ -71,7 +71,7 @@ def in_plain_order(state, now, order):
     for each in policy_of(state).reservations(now):
         rooms.update(dict.fromkeys(each.entities, 1 if each.purpose is Purpose.LONG_WAIT else 0))
     for entity in sorted(state.queue.entities.values(), key=lambda each: each.order()):
-        if entity.hold is None:
+        if entity.gate is None:
             lines[entity.namespace if order == "fair" else None].append(entity)
     found = []
     while heads := [line[0] for line in lines.values() if line]:

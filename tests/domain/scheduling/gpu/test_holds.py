@@ -6,7 +6,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingFailed, NodesHeld
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu.draining import in_the_way
-from ganger.domain.scheduling.gpu.holds import Obstacle, why_no_hold
+from ganger.domain.scheduling.gpu.holds import NoHoldReason, why_no_hold
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.deadlines import deadline_of
 from ganger.testing.manifests import node, pod, within
@@ -152,7 +152,7 @@ def test_a_hold_behind_an_endless_job_ends_and_the_turn_passes_on():
     # The gang has waited 299 + t seconds, and the job has run for t.
     assert cluster.run(98).held() != {}
     assert (cluster.run(1).held(), cluster.node_of("small")) == ({}, "n1")
-    assert why_not(cluster, "big").reason is Obstacle.TOO_LONG
+    assert why_not(cluster, "big").reason is NoHoldReason.TOO_LONG
     cluster.submit(job("three", 8, 3)).run(60).submit(job("young", 1, node="n2")).end("small", "Succeeded")
     assert cluster.held() == {"three": ("n1", "n2", "n3")}
     assert len(cluster.end("young", "Succeeded").nodes_of("three")) == 3
@@ -181,12 +181,12 @@ def test_a_deadline_lets_a_hold_begin_and_shorter_jobs_backfill():
     cluster = GpuCluster(*nodes(2), holdAfter="1m").submit(job("a", 1, node="n0", activeDeadlineSeconds=1000))
     began = cluster.now
     assert why_not(cluster.submit(job("big", 8, 2)), "big") == (
-        Obstacle.TOO_YOUNG,
+        NoHoldReason.TOO_YOUNG,
         began + 60 * SECOND,
         None,
         None,
     )
-    assert why_not(cluster.run(799), "big")[:2] == (Obstacle.TOO_LONG, began + 800 * SECOND)
+    assert why_not(cluster.run(799), "big")[:2] == (NoHoldReason.TOO_LONG, began + 800 * SECOND)
     assert cluster.run(1).held() == {"big": ("n0", "n1")}
     cluster.submit(*(job(f"for-{limit}", 1, runs=9, activeDeadlineSeconds=limit) for limit in (201, 200)))
     assert (cluster.node_of("for-201"), cluster.node_of("for-200")) == (None, "n0")

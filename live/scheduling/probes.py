@@ -11,16 +11,16 @@ from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
 from ganger.live.scheduling.rights import REVIEWS, NeededRight, review_of
 
 
-class Trial(NamedTuple):
-    """A probe: `obstacle` reads the answer to `request`. Unless `is_certain`, real requests may pass."""
+class Probe(NamedTuple):
+    """`obstacle` reads the answer to `request`. Unless `is_certain`, real requests may pass."""
 
     request: WriteRequest
     obstacle: Callable[[ServerAnswer], Obstacle | None]
     is_certain: bool = True
 
 
-def _right_trial(reason: Reason, right: NeededRight) -> Trial:
-    return Trial(WriteRequest("POST", REVIEWS, review_of(right)), partial(_missing, reason, right))
+def _right_probe(reason: Reason, right: NeededRight) -> Probe:
+    return Probe(WriteRequest("POST", REVIEWS, review_of(right)), partial(_missing, reason, right))
 
 
 def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstacle | None:
@@ -31,10 +31,10 @@ def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstac
     return None  # a server that fails reviews may still take bindings
 
 
-def binding_trial(figures: SchedulerFigures) -> Trial:
+def binding_probe(figures: SchedulerFigures) -> Probe:
     """A dry run for a Pod that does not exist. Admission comes before the Pod is looked up.
 
-    A policy may refuse this Pod alone. So the trial runs only while `figures.doubts_bindings` is set.
+    A policy may refuse this Pod alone. So the probe runs only while `figures.doubts_bindings` is set.
     """
 
     def obstacle(answer: ServerAnswer) -> Obstacle | None:
@@ -46,13 +46,13 @@ def binding_trial(figures: SchedulerFigures) -> Trial:
     named = {"name": "ganger-trial"}
     binding = {"apiVersion": "v1", "kind": "Binding", "metadata": named, "target": {"kind": "Node", **named}}
     path = pod_path("kube-system/ganger-trial") + "/binding?dryRun=All"
-    return Trial(WriteRequest("POST", path, binding), obstacle, is_certain=False)
+    return Probe(WriteRequest("POST", path, binding), obstacle, is_certain=False)
 
 
-MAY_BIND: Final = _right_trial("binding", NeededRight("create", "pods/binding"))
+MAY_BIND: Final = _right_probe("binding", NeededRight("create", "pods/binding"))
 MAY_READ: Final = tuple(
-    _right_trial("cluster", NeededRight(verb, resource, group))
+    _right_probe("cluster", NeededRight(verb, resource, group))
     for resource, group in (("nodes", ""), ("pods", ""), ("jobs", "batch"))
     for verb in ("list", "watch")
 )
-"""Trials for a standby. A leader's watches fail if these permissions are missing."""
+"""Probes for a standby. A leader's watches fail if these permissions are missing."""

@@ -33,7 +33,7 @@ TOPOLOGY = {"topology": [{"key": "rack"}]}
 
 
 @pytest.mark.parametrize(
-    ("objects", "hold"),
+    ("objects", "gate"),
     [
         pytest.param([group("g", 2), *members(2)], None, id="a gang that is complete"),
         pytest.param([group("g", 3), *members(2)], QUORUM, id="a member short"),
@@ -83,20 +83,20 @@ TOPOLOGY = {"topology": [{"key": "rack"}]}
         pytest.param(
             [group("g", 1), *members(1), *[pod("x", group="g", affinity=ANTI_AFFINITY)]],
             None,
-            id="rules between Pods hold nobody",
+            id="rules between Pods gate nobody",
         ),
     ],
 )
-def test_what_holds_a_group(objects: list[dict], hold: QueueGate | None) -> None:
+def test_what_gates_a_group(objects: list[dict], gate: QueueGate | None) -> None:
     state = MemoryLog(node("n"), *objects).state
     (entity,) = state.queue.entities.values()
-    assert entity.hold == hold
-    assert state.queue.lane(entity, 0) is (Lane.ACTIVE if hold is None else hold.lane)
-    assert (decide(state, 0) is None) is (hold is not None)
+    assert entity.gate == gate
+    assert state.queue.lane(entity, 0) is (Lane.ACTIVE if gate is None else gate.lane)
+    assert (decide(state, 0) is None) is (gate is not None)
 
 
 @pytest.mark.parametrize(
-    ("made", "hold"),
+    ("made", "gate"),
     [
         pytest.param(pod("p"), None, id="nothing"),
         pytest.param(pod("p", gates=["a/b"]), gates("a/b"), id="a gate"),
@@ -108,17 +108,17 @@ def test_what_holds_a_group(objects: list[dict], hold: QueueGate | None) -> None
         ),
     ],
 )
-def test_what_holds_a_pod(made: dict, hold: QueueGate | None) -> None:
+def test_what_gates_a_pod(made: dict, gate: QueueGate | None) -> None:
     state = MemoryLog(node("n"), made).state
-    assert state.queue.entities["Pod/default/p"].hold == hold
-    assert (decide(state, 0) is None) is (hold is not None)
+    assert state.queue.entities["Pod/default/p"].gate == gate
+    assert (decide(state, 0) is None) is (gate is not None)
 
 
 def test_whoever_is_being_deleted_is_not_tried() -> None:
     story = MemoryLog(node("n"), pod("p"), group("g", 1), pod("g-0", group="g"))
     for name, of in (("p", None), ("g-0", "default/g")):
         story.append(ev.PodUpdated(key=f"default/{name}", group=of, deletion=ev.Deletion(at=0, grace=0)))
-    held = {name: entity.hold for name, entity in story.state.queue.entities.items()}
+    held = {name: entity.gate for name, entity in story.state.queue.entities.items()}
     assert held == {
         "Pod/default/p": QueueGate(Lane.GATED, "ganger", "skip schedule deleting pod: default/p"),
         "PodGroup/default/g": QueueGate(Lane.GATED, "ganger", "skip schedule deleting pod: default/g-0"),
@@ -128,7 +128,7 @@ def test_whoever_is_being_deleted_is_not_tried() -> None:
 def test_a_member_that_is_being_deleted_counts_for_the_gate_and_is_skipped_by_the_cycle() -> None:
     story = MemoryLog(node("n"), group("g", 2), *members(2))
     story.append(ev.PodUpdated(key="default/g-0", group="default/g", deletion=ev.Deletion(at=0, grace=0)))
-    assert story.state.queue.entities["PodGroup/default/g"].hold is None
+    assert story.state.queue.entities["PodGroup/default/g"].gate is None
     decision = decide(story.state, story.now)
     assert decision is not None
     assert decision.attempt.skipped == ("default/g-0",)
@@ -162,7 +162,7 @@ def test_what_lets_go_of_a_group(before: list[dict], change: ev.Payload) -> None
 
 
 @pytest.mark.parametrize(
-    ("objects", "change", "hold"),
+    ("objects", "change", "gate"),
     [
         pytest.param(
             [group("g", 2), *members(2)],
@@ -187,9 +187,9 @@ def test_what_lets_go_of_a_group(before: list[dict], change: ev.Payload) -> None
         ),
     ],
 )
-def test_what_holds_a_group_again(objects: list[dict], change: ev.Payload, hold: QueueGate) -> None:
+def test_what_gates_a_group_again(objects: list[dict], change: ev.Payload, gate: QueueGate) -> None:
     story = MemoryLog(node("n"), *objects)
     assert decide(story.state, 0) is not None
     story.append(change)
-    assert story.state.queue.entities["PodGroup/default/g"].hold == hold
+    assert story.state.queue.entities["PodGroup/default/g"].gate == gate
     assert decide(story.state, 0) is None
