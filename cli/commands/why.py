@@ -7,7 +7,7 @@ from dataclasses import replace
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_data, print_text
+from ganger.cli.console import note, out_of_date, print_data, print_text
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
@@ -93,9 +93,7 @@ def command(
     if wait is not None:
         _check_wait(settings, server, has_name=bool(words), at=at)
     if not words:
-        from ganger.cli.overview import print_overview
-
-        return print_overview(
+        return _print_overview(
             settings, None if all_namespaces else namespace, at=at, server=server, output=output
         )
     if all_namespaces:
@@ -124,6 +122,25 @@ def command(
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
     show(explanation)
     return 0 if (explanation.started if is_job else explanation.placed) else 1
+
+
+def _print_overview(
+    settings: Settings, namespace: str | None, *, at: str | None, server: str | None, output: str | None
+) -> int:
+    """Print the jobs that have not started, in `namespace` or in all; return the exit code."""
+    from ganger.cli.text.overview import render_overview
+
+    with open_questions(settings, server) as questions:
+        jobs = questions.overview(namespace, at=at)
+    for sentence in out_of_date(jobs.not_watched):
+        note(sentence)
+    for sentence in jobs.lacks:
+        note(sentence)
+    if output:
+        print_data(jobs, output)
+    else:
+        print_text(render_overview(jobs))
+    return 1 if jobs.items or not jobs.has_read_pods else 0
 
 
 def _found_on_server(target: AskedName, settings: Settings, server: str, at: str | None) -> AskedName:

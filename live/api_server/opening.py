@@ -17,11 +17,18 @@ from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import ClusterError, RequestRefused
 from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
-from ganger.live.api_server.kubeconfig import Access, access_by, kubeconfig_files, overridden
+from ganger.live.api_server.kubeconfig import (
+    DEFAULT_NAMESPACE,
+    Access,
+    ClusterEntry,
+    UserEntry,
+    access_by,
+    kubeconfig_files,
+    overridden,
+)
 from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
 from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
 from ganger.live.api_server.scheduler_leases import with_scheduler_leases
-from ganger.live.api_server.service_account import service_account
 from ganger.live.foreign.registry import adapter_for
 from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
@@ -40,6 +47,7 @@ SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
 
 _WITH_READERS: Final = frozenset(map(kind_word, READER_OF))
+_SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 def find_access(
@@ -272,3 +280,22 @@ def _moments(client: ApiClient, begun: list[tuple[Collection, Page]], tally: Tal
             at = max(at, listed.at)
             tally.count(kind.group, kind.name, listed.name, is_job=True)
             yield Moment(at, listed.seen, f"{kind.resource} {listed.name}")
+
+
+def service_account(environment: Mapping[str, str], folder: Path = _SERVICE_ACCOUNT) -> Access | None:
+    """The access of this Pod's service account; None outside a cluster."""
+    host, port = environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT")
+    token = folder / "token"
+    if not host or not port or not token.exists():
+        return None
+    authority, namespace = folder / "ca.crt", folder / "namespace"
+    return Access(
+        cluster=ClusterEntry(
+            server=f"https://{f'[{host}]' if ':' in host else host}:{port}",
+            certificate_authority=str(authority) if authority.exists() else None,
+        ),
+        name="in-cluster",
+        namespace=(namespace.read_text().strip() if namespace.exists() else "") or DEFAULT_NAMESPACE,
+        user=UserEntry(token_file=str(token)),
+        user_name="service account of this Pod",
+    )

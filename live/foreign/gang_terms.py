@@ -4,14 +4,21 @@ The observer writes them into the group in the log. So the cycle needs no rule f
 a log is decided again by the terms that it has.
 """
 
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.log.unchecked_names import as_name
-from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERS, REFUSED_BECAUSE, preference_term
-from ganger.live.foreign.followers import followers_of
+from ganger.domain.state.stored_manifests import (
+    FOLLOWERS,
+    MOST_FOLLOWERS,
+    PREFERS,
+    REFUSED_BECAUSE,
+    preference_term,
+)
 from ganger.live.foreign.gang_members import (
     GangMember,
     GangMembers,
@@ -128,7 +135,7 @@ class GangTerms:
             else:
                 minimum = min(minimum, most)
                 found["schedulingPolicy"] = {"gang": {**gang, "minCount": minimum}}
-                if followers := followers_of(members, self._owners, minimum):
+                if followers := _followers_of(members, self._owners, minimum):
                     found[FOLLOWERS] = followers
         if ours := [each for each in members if each.is_ours and each.is_active]:
             required = [Required(unplaceable)] if unplaceable else []
@@ -147,6 +154,38 @@ class GangTerms:
             if preference := next((each for uid in uids for each in self._owners.preferred_by(uid)), None):
                 found.setdefault(PREFERS, preference_term(preference))
         return found
+
+
+def _followers_of(
+    members: Mapping[GangMember, set[str]], owners: GangOwners, minimum: int
+) -> list[dict[str, Any]]:
+    """The Pods that the pending leaders of a gang still lack.
+
+    Empty until the gang would have its `minimum` with them, so that not each leader changes the group.
+    """
+    leaders = {each.leader: each for each in members if each.leader is not None}
+    if not leaders:
+        return []
+    made = Counter[str | None]()
+    for each, pods in members.items():
+        made[each.owner] += len(pods) * each.is_active
+    terms: list[dict[str, Any]] = []
+    for leader in sorted(leaders, key=lambda each: each.name):
+        member = leaders[leader]
+        if leader.of_set:  # its workers belong to a StatefulSet with its name
+            count = leader.size - 1 - made[f"StatefulSet/{leader.name}"]
+        else:
+            job = owners.progress_of(member.owner_uid)
+            count = 0 if job is None else job.wants(0) - made[member.owner]
+        if count > 0 and (later := owners.later_than(leader, member.owner_uid)) is not None:
+            term: dict[str, Any] = {"leader": leader.name, "count": count}
+            if later.topology_key:
+                term["topologyKey"] = later.topology_key
+            if later.spec:
+                term["spec"] = msgspec.json.decode(later.spec)
+            terms.append(term)
+    expected = sum(each["count"] for each in terms)
+    return terms if minimum - made.total() <= expected <= MOST_FOLLOWERS else []
 
 
 def _trimmed(pod: KeptPod) -> KeptPod:

@@ -8,11 +8,15 @@ from typing import Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
+from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.log.events import HeldRoom
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask
-from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.gang import Member
@@ -26,13 +30,13 @@ from ganger.domain.scheduling.gpu.draining import (
 from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, reserve
-from ganger.domain.scheduling.gpu.suitable_devices import leave_out_gpus, with_wrong_gpus
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import judged_claimant
 
 
 class HoldChoice(NamedTuple):
@@ -43,6 +47,7 @@ class HoldChoice(NamedTuple):
 
 
 NO_ROOM: Final = HoldChoice((), NEVER)
+_ONE_DEVICE: Final = PodShape(requests=((GPU_DEVICES, 1),))
 
 
 class Candidate:
@@ -60,7 +65,7 @@ class Candidate:
         self._shapes = {shape for _, shape in self._members}
         usage = state.nodes.for_cycle(state.profile_for(self._pods))
         self._config = state.config if self._is_plain() else None
-        self._wrong_gpus = with_wrong_gpus(state, usage, self._pods)
+        self._wrong_gpus = _with_wrong_gpus(state, usage, self._pods)
         self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
         for shape in {shape.without_claims for shape in self._shapes}:
             ask = usage.ask(shape)
@@ -94,7 +99,7 @@ class Candidate:
         # 1. Leave out nominated and kept capacity, and GPUs that do not match the claims.
         usage = usage_with_nominated(state, entity.priority, pods)
         reserve(usage, self._kept)
-        leave_out_gpus(usage, self._wrong_gpus)
+        _leave_out_gpus(usage, self._wrong_gpus)
         root = _to_try(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
         is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
@@ -203,3 +208,31 @@ def _will_lack_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> boo
     more = Counter(str(pod.group) for pod in pending)
     more.subtract(leaving)
     return not state.has_minimum(root, more)
+
+
+def _with_wrong_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mask:
+    """The nodes whose GPU devices would serve none of the claiming `pods`, even if all were free.
+
+    A hold only counts devices, and their number does not tell whether they suit a claim.
+    """
+    claiming = [pod for pod in pods if GPU_DEVICES in state.shape_of(pod).from_devices]
+    wrong = usage.columns.mask(state.nodes.gpu_devices if claiming else ())
+    objects = copy(state.devices)
+    objects.usage = DeviceUsage()
+    cycle = DeviceCycle(objects)
+    try:
+        demands = dict.fromkeys(cycle.pre_filter(judged_claimant(state, pod)) for pod in claiming)
+    except PodRefused:
+        return wrong
+    for demand in demands:
+        for row in np.flatnonzero(wrong).tolist():
+            answer = None if demand is None else cycle.filter(demand, usage.columns.facts[row])
+            wrong[row] = answer is not None and bool(answer.reasons or answer.error)
+    return wrong
+
+
+def _leave_out_gpus(usage: NodeUsage, nodes: Mask) -> None:
+    """Count no GPU device of `nodes` as free, whichever Pods end there."""
+    if rows := np.flatnonzero(nodes).tolist():
+        has = usage.allocatable[usage.columns.column[GPU_DEVICES]]
+        usage.reserve_all({row: int(has[row]) for row in rows}, _ONE_DEVICE)

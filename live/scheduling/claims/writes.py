@@ -22,11 +22,15 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.domain.volumes.choice import with_claim_ref
-from ganger.domain.volumes.facts import BOUND_BY_CONTROLLER, SELECTED_NODE, VolumeClaimFacts, volume_facts
-from ganger.live.scheduling.claims.driver_config import served_requests, with_driver_config
+from ganger.domain.volumes.facts import (
+    BOUND_BY_CONTROLLER,
+    SELECTED_NODE,
+    Json,
+    VolumeClaimFacts,
+    volume_facts,
+)
 from ganger.live.scheduling.requests import MERGE_PATCH, ServerAnswer, WriteRequest
 
-Json: TypeAlias = Mapping[str, Any]
 Steps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
 _Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
 
@@ -79,9 +83,11 @@ def reserve(wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer]
     else:
         allocation = allocation_manifest(wanted.allocation)
         classes = {}
-        for name in sorted({each["deviceClassName"] for each in served_requests(claim, allocation).values()}):
+        for name in sorted(
+            {each["deviceClassName"] for each in _served_requests(claim, allocation).values()}
+        ):
             classes[name] = yield from _read(DEVICE_CLASS, name)
-        change["allocation"] = with_driver_config(allocation, claim, classes)
+        change["allocation"] = _with_driver_config(allocation, claim, classes)
         if DELETE_PROTECTION not in (finalizers := claim["metadata"].get("finalizers") or []):
             claim = yield from _patch(RESOURCE_CLAIM, claim, {"finalizers": [*finalizers, DELETE_PROTECTION]})
     yield from _patch(RESOURCE_CLAIM, claim, {}, status=change)
@@ -144,3 +150,45 @@ def _path(kind: Kind, key: str) -> str:
     namespace, _, name = key.rpartition("/")
     scope = f"/namespaces/{namespace}" if namespace else ""
     return f"/{'apis' if kind.group else 'api'}/{kind.api_version}{scope}/{kind.plural}/{name}"
+
+
+def _served_requests(claim: Json, allocation: Json) -> dict[str, Json]:
+    """The requests of `claim` which have devices, by name; an alternative as `request/alternative`."""
+    requests = {}
+    for request in _devices(claim).get("requests") or ():
+        requests[request["name"]] = request.get("exactly") or {}
+        requests |= {f"{request['name']}/{one['name']}": one for one in request.get("firstAvailable") or ()}
+    return {each["request"]: requests[each["request"]] for each in allocation["devices"]["results"]}
+
+
+def _with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Json]) -> dict[str, Any]:
+    """`allocation` with the config of the classes, then that of the claim: drivers let the later one win.
+
+    The log does not keep this config. Source: kube-scheduler's allocator.
+    """
+    served = _served_requests(claim, allocation)
+    by_class: dict[str, list[str]] = {}
+    for name, request in served.items():
+        by_class.setdefault(request["deviceClassName"], []).append(name)
+    config = [
+        {**entry, "source": "FromClass", "requests": names}
+        for device_class, names in by_class.items()
+        for entry in classes[device_class]["spec"].get("config") or ()
+    ]
+    named = {*served, *(name.partition("/")[0] for name in served)}
+    config += (
+        {**entry, "source": "FromClaim"}
+        for entry in _devices(claim).get("config") or ()
+        if not entry.get("requests") or named.intersection(entry["requests"])
+    )
+    results = [
+        {**each, "tolerations": tolerated}
+        if (tolerated := served[each["request"]].get("tolerations"))
+        else each
+        for each in allocation["devices"]["results"]
+    ]
+    return {**allocation, "devices": {"results": results, "config": config}}
+
+
+def _devices(claim: Json) -> Json:
+    return claim["spec"].get("devices") or {}

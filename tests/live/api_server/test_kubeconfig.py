@@ -8,8 +8,7 @@ import yaml
 
 from ganger.live.api_server.errors import BadKubeconfig, NoKubeconfig
 from ganger.live.api_server.kubeconfig import access_by, kubeconfig_files
-from ganger.live.api_server.opening import find_access
-from ganger.live.api_server.service_account import service_account
+from ganger.live.api_server.opening import find_access, service_account
 
 
 def _write(path: Path, **content: Any) -> Path:

@@ -7,6 +7,8 @@ from msgspec.structs import replace
 from ganger.domain.explaining.figures import CauseKind, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
+from ganger.domain.scheduling.gpu.followers import with_stand_ins
+from ganger.domain.scheduling.gpu.holds import fits_when_others_end
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.queue import LastOutcome
 from ganger.queries.why.case.case import Case
@@ -15,7 +17,7 @@ from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.empty_nodes import never_fits, never_fits_whole
 from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
-from ganger.queries.why.checks.scheduling.followers import with_followers
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import is_kept_off
 from ganger.queries.why.checks.scheduling.other_policy import if_policy_gpu
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
@@ -69,7 +71,7 @@ class NoRoom(Check):
         )
         if found.held_by_others and status is Effect.BLOCKS:
             found = replace(found, remedies=(*if_policy_gpu(unit), *_for_part_of_gpu(unit)))
-        found = with_followers(unit, found)
+        found = _with_followers(unit, found)
         yield about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
 
 
@@ -126,6 +128,25 @@ def _refused_pods(case: Case, unit: SchedulingUnit) -> int:
     return sum(
         pod.key in own or (not pod.spec.gates and (pod.spec.shape in shapes or pod.condition is not None))
         for pod in case.job.pending
+    )
+
+
+def _with_followers(unit: SchedulingUnit, found: Finding) -> Finding:
+    """`found`, a refusal, which says so if its figures count Pods that do not exist yet.
+
+    Under the policy `gpu`, a leader is tried with the Pods that its operator makes once it has a node.
+    """
+    every = with_stand_ins(unit.state, unit.group, unit.pods)
+    if len(every) == len(unit.pods):
+        return found
+    followers = so_many(len(every) - len(unit.pods), "Pod")
+    could_fit = unit.entity is not None and fits_when_others_end(unit.state, unit.entity)
+    has_places = FreeRoom(unit.state, is_empty=True).places(every) >= len(every)
+    return replace(
+        found,
+        summary=("its leader and the Pods that follow it do not fit",),
+        clauses=(*found.clauses, (f"this counts {followers} to be made once the leader has a node",)),
+        held_by_others=could_fit or (None if has_places else False),
     )
 
 
