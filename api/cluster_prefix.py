@@ -42,5 +42,5 @@ def _refusal_of_nul(scope: Scope) -> GangerError | None:
     if "\0" in scope["path"]:
         return no_such_route()
     if b"%00" in scope["query_string"]:
-        return BadRequest("the query holds NUL (%00), which no name and no value has")
+        return BadRequest("the query contains NUL (%00), which no name and no value has")
     return None

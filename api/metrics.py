@@ -65,7 +65,7 @@ class Metrics:
         self.registry.register(PolicyMetrics(self._clusters))
         self._released = Counter(
             "ganger_released_pods",
-            "Pods of short gangs that were released",
+            "Pods that were released because their gang stayed below its minimum",
             ["cluster"],
             registry=self.registry,
         )

@@ -42,7 +42,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "report": "Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.",
         "quota": "Print the queues of Kueue, Volcano or KAI: their quota, and who has it.",
         "queue": "Print the scheduling queue, in the order of the next attempts.",
-        "whatif": "Simulate a change, now or at a past moment, and print which jobs it affects.",
+        "whatif": "Simulate a change, now or in the past, and print which jobs it affects.",
         "plan": "Run past jobs again, with other nodes, other queues or another policy.",
         "ui": "Open the web page of a saved or running cluster.",
         "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
@@ -57,7 +57,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Look into a store": {
         "history": "Print all events and scheduling attempts of an object.",
         "timeline": "Print charts of a cluster over time: what is in use, and what waits.",
-        "diff": "Print what changed between two moments.",
+        "diff": "Print what changed between two points in time.",
         "get": "Print objects as a table, JSON or YAML.",
         "describe": "Print an object in detail, with its Events and recent history.",
         "replay": "Repeat every scheduling decision of a log and compare the results.",

@@ -151,7 +151,7 @@ def _lists(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[S
     sources = _sources(observed, _paths(observed, opened), opened, tally)
     if has_log(sources):
         name = name_of(observed.files[0])
-        raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two moments of it")
+        raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two of its points in time")
     return sources
 
 

@@ -744,4 +744,4 @@ def manifest_in(event: Event) -> dict[str, Any]:
     if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
         manifest: dict[str, Any] = msgspec.json.decode(payload.object)
         return manifest
-    raise CorruptLog(f"{type(payload).__name__} holds no manifest", position=event.position)
+    raise CorruptLog(f"{type(payload).__name__} contains no manifest", position=event.position)

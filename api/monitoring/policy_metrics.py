@@ -21,8 +21,10 @@ class PolicyMetrics(Collector):
             "ganger_policy_info", "The policy that decides", labels=["cluster", "policy"]
         )
         labels = ["cluster", "purpose"]
-        nodes = GaugeMetricFamily("ganger_held_nodes", "Nodes with room that is reserved", labels=labels)
-        gangs = GaugeMetricFamily("ganger_holding_gangs", "Gangs for which room is reserved", labels=labels)
+        nodes = GaugeMetricFamily("ganger_held_nodes", "Nodes with reserved capacity", labels=labels)
+        gangs = GaugeMetricFamily(
+            "ganger_holding_gangs", "Gangs for which capacity is reserved", labels=labels
+        )
         for cluster in self._clusters:
             name = cluster.log.stream
             with cluster.lock:

@@ -48,9 +48,7 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
         what = unit(answer.holders[0].resource)
-        yield KeyFigure(
-            so_many(count, "job"), f"{number_of(count, 'holds', 'hold')} {what} that it could use"
-        )
+        yield KeyFigure(so_many(count, "job"), f"{number_of(count, 'uses', 'use')} {what} that it could have")
     if answer.overtaken_by:
         count = len(answer.overtaken_by) + answer.more_overtakers
         jobs = f"{count}+ jobs" if answer.overtakers_cut_off else so_many(count, "job")

@@ -1,4 +1,4 @@
-"""The differences between two moments."""
+"""The differences between two points in time."""
 
 from typing import Annotated
 
@@ -21,7 +21,9 @@ To = Annotated[str | None, Query(alias="to", description=f"{FORMS}; now if left 
 
 
 @router.get(
-    "/diff", summary="Differences between two moments", responses=answers(StateDifference, 400, 404, 410, 429)
+    "/diff",
+    summary="Differences between two points in time",
+    responses=answers(StateDifference, 400, 404, 410, 429),
 )
 def diff(served: Existing, since: From, until: To = None) -> Response:
     """Objects that were created, changed or deleted, and changes of the queue."""

@@ -13,9 +13,7 @@ from ganger.api.schemas import answers
 from ganger.domain.explaining.queue_listing import QueueListing
 from ganger.queries.waiting.queue import queue_of
 
-Wide = Annotated[
-    bool, Query(description="also which jobs hold what each entity lacks, and which overtook it")
-]
+Wide = Annotated[bool, Query(description="also which jobs use what each entity lacks, and which overtook it")]
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 

@@ -19,7 +19,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
 From = Annotated[str | None, Query(alias="from", description=f"{FORMS}; a day before the end if left out")]
 To = Annotated[str | None, Query(alias="to", description=f"{FORMS}; now if left out")]
-Points = Annotated[int, Query(ge=LEAST_POINTS, le=MOST_POINTS, description="at most so many moments")]
+Points = Annotated[int, Query(ge=LEAST_POINTS, le=MOST_POINTS, description="at most so many samples")]
 About = Annotated[
     str | None,
     Query(alias="object", description="a gang or a Pod, such as PodGroup/default/trainer: also its attempts"),

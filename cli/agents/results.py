@@ -144,7 +144,7 @@ class HistoryStep(ToolData):
     count: int
     text: str = ""
     said: Said | None = None
-    cause: ToolFinding | None = Field(None, description="The main cause at that moment, for a rejection.")
+    cause: ToolFinding | None = Field(None, description="The main cause at that time, for a rejection.")
 
 
 class HistoryAnswer(ToolAnswer):

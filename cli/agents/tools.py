@@ -39,9 +39,7 @@ Home = Annotated[str | None, Field(pattern=_LABEL, description="Default: any in 
 Within = Annotated[str | None, Field(pattern=_LABEL, description="Default: all namespaces.")]
 At = Annotated[
     str | None,
-    Field(
-        max_length=64, description="A past moment of a record: -2h, a time in RFC 3339, or a log position."
-    ),
+    Field(max_length=64, description="A past time of a record: -2h, a time in RFC 3339, or a log position."),
 ]
 Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
 MostKb = Annotated[int, Field(ge=MOST_KB, le=512, description="The size limit of the answer, in kB.")]

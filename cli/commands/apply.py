@@ -30,7 +30,7 @@ def command(
 ) -> None:
     """Create or update objects of a simulated cluster from manifests.
 
-    Manifests are YAML or JSON. A file may hold several documents, and lists of objects. Kinds that do
+    Manifests are YAML or JSON. A file may contain several documents, and lists of objects. Kinds that do
     not matter for scheduling are skipped. A job, such as a Job or a JobSet, stands for the Pods that it would
     make. Either all manifests are applied or none. With --server they are applied one by one.
     """

@@ -85,7 +85,7 @@ def restore(settings: Settings, file: Path) -> None:
 @output_option("json")
 @pass_settings
 def size(settings: Settings, output: str | None) -> None:
-    """Show what takes the room: by table, and by cluster and type of event."""
+    """Show what takes the space: by table, and by cluster and type of event."""
     from ganger.cli.open_cluster import opened
     from ganger.cli.text.store_size import print_size
     from ganger.store.retention.sizes import size_of

@@ -39,11 +39,11 @@ def command(
     context: str | None,
     kubeconfig: Path | None,
 ) -> int:
-    """Print what changed between two moments.
+    """Print what changed between two points in time.
 
     Prints objects that were created, deleted or changed, and changes of the scheduling queue. Pods of one
-    group with the same change share a line; -o wide prints a line for each. A moment can also be a file with
-    the output of `kubectl get -o yaml`. Exit code 0: no difference; 1: something differs.
+    group with the same change share a line; -o wide prints a line for each. Either side can also be a file
+    with the output of `kubectl get -o yaml`. Exit code 0: no difference; 1: something differs.
     """
     from ganger.cli.text.difference import render_difference
 

@@ -67,8 +67,8 @@ def verify(settings: Settings) -> int:
 
 @command.command()
 @click.argument("file", type=FILE, required=False)
-@click.option("--since", "--from", "since", type=MomentText(), help="Only events after this moment.")
-@click.option("--until", "--to", "until", type=MomentText(), help="Only events up to this moment.")
+@click.option("--since", "--from", "since", type=MomentText(), help="Only events after this time.")
+@click.option("--until", "--to", "until", type=MomentText(), help="Only events up to this time.")
 @click.option("--redact", is_flag=True, help="Replace names, labels and images by pseudonyms.")
 @click.option(
     "--redact-key",
@@ -87,8 +87,8 @@ def export(
 ) -> None:
     """Write the log to FILE, or to standard output.
 
-    A moment is a position (120), an RFC 3339 time or an age (-2h). A log that begins at a later moment
-    includes the state of the cluster at that moment. KEYFILE tells which pseudonym stands for which name:
+    A MOMENT is a position (120), an RFC 3339 time or an age (-2h). An export with --since begins with
+    the state of the cluster at that time. KEYFILE tells which pseudonym stands for which name:
     keep it secret.
     """
     if since is not None or until is not None or redact or redact_key:
@@ -140,9 +140,9 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
 @click.option("--dry-run", is_flag=True, help="Only print what would be removed.")
 @pass_settings
 def prune(settings: Settings, before: str, dry_run: bool) -> None:
-    """Remove the events before a moment. This cannot be undone.
+    """Remove the events before a point in time. This cannot be undone.
 
-    The log then begins with the state of the cluster at that moment. Objects that existed then keep their
+    The log then begins with the state of the cluster at that time. Objects that existed then keep their
     manifests and last decisions. Positions and the hash of the head stay. Servers and recorders may keep
     running.
     """

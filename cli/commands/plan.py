@@ -62,7 +62,7 @@ class _GoalText(click.ParamType):
     metavar="N",
     help="Run with so many nodes; can be repeated.",
 )
-@click.option("--node", type=NodeText(), help="The kind of node, for a load that has none.")
+@click.option("--node", type=NodeText(), help="The kind of node, for a trace that lists no nodes.")
 @click.option("--like", metavar="NODE", help="Vary the nodes that are like this one; all others stay.")
 @click.option(
     "--goal", type=_GoalText(), help="Search the nodes that keep a wait within a time: p95=1h, mean or max."
@@ -114,7 +114,7 @@ def command(
 ) -> None:
     """Run past jobs again, with other nodes, other queues or another policy.
 
-    The load is that of the store, or of TRACE, a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
+    The jobs come from the store, or from TRACE: a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
     output of `sacct -P`, or a saved cluster. Nothing is written to the store.
     Ctrl-C prints the runs that have ended.
     """
@@ -216,13 +216,15 @@ def _with_nodes(
     from ganger.replay.planning.node_pool import with_nodes_like
 
     if load.nodes and node is not None:
-        raise CannotDo("--node is for a load without nodes, but this load has some: vary them with --nodes")
+        raise CannotDo(
+            "--node is for a trace without nodes, but this one lists nodes: vary them with --nodes"
+        )
     if load.nodes or not load.jobs:
         return load
     if node is None or not (nodes or goal):
         lacking = ["--node gpu=8,cpu=96,memory=1Ti"] if node is None else []
         lacking += [] if nodes or goal else ["either --nodes N or --goal p95=1h"]
-        raise CannotDo(f"the load has no nodes: add {' and '.join(lacking)}")
+        raise CannotDo(f"the trace lists no nodes: add {' and '.join(lacking)}")
     return with_nodes_like(load, node, None if goal else max(nodes))
 
 

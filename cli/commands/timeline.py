@@ -29,7 +29,7 @@ from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS
 @click.option(
     "--points",
     type=click.IntRange(LEAST_POINTS, MOST_POINTS),
-    help=f"Print at most so many moments; default: one for each column, with -o json {USUAL_POINTS}.",
+    help=f"Print at most so many samples; default: one for each column, with -o json {USUAL_POINTS}.",
 )
 @options.output_option("json")
 @options.server_option
@@ -68,7 +68,7 @@ def _split(
     files = tuple(each for each in since if isinstance(each, Path))
     moments = [each for each in since if isinstance(each, str)]
     if len(moments) > 1:
-        raise click.UsageError("give one moment with --from", click.get_current_context())
+        raise click.UsageError("give one point in time with --from", click.get_current_context())
     if files:
         observed = settings.observed or ObservedCluster()
         if server is not None or observed.context is not None or observed.kubeconfig is not None:

@@ -90,7 +90,7 @@ def command(
     output: str | None,
     server: str | None,
 ) -> int:
-    """Simulate a change, now or at a past moment, and print which jobs it affects.
+    """Simulate a change, now or in the past, and print which jobs it affects.
 
     ganger copies the cluster twice as of --at, applies the change to one copy, and simulates both until
     nothing more happens. Later requests in the log are repeated in both. The log does not change. For a

@@ -169,7 +169,7 @@ class Client:
         return self.request("GET", f"{_OWN}/report", Report, query)
 
     def diff(self, since: str, until: str | None) -> StateDifference:
-        """The differences between two moments; `until` None: now. Raises FromServer."""
+        """The differences between two points in time; `until` None: now. Raises FromServer."""
         return self.read(f"{_OWN}/diff", StateDifference, **{"from": since, "to": until})
 
     def timeline(self, since: str | None, until: str | None, *, points: int, about: str | None) -> Timeline:

@@ -1,4 +1,4 @@
-"""The differences between two moments as text: objects, then queue and configuration."""
+"""The differences between two points in time as text: objects, then queue and configuration."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence

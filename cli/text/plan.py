@@ -59,7 +59,8 @@ def plan_lines(
         lines.append(_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
     lines.append(
-        f"The load has {so_many(runs[0].jobs, 'job')}." + (f" Left out: {left_out}." if left_out else "")
+        f"Each run simulates {so_many(runs[0].jobs, 'job')}."
+        + (f" Left out: {left_out}." if left_out else "")
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
     return lines

@@ -22,7 +22,9 @@ def change_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
         changes = [_change(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)]
         gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
         lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
-        said = f"{_some(gain, 'gain', by)}; {_some(lose, 'lose', by)}" if gain or lose else "little changes"
+        said = f"{_some(gain, 'gain', by)}; {_some(lose, 'lose', by)}"
+        if not (gain or lose):
+            said = f"every {by} waits about as long as before"
         if (more := _without_nodes(run) - _without_nodes(baseline)) > 0:
             said += f". That is no improvement: {so_many(more, 'more job')} cannot run"
         yield f"  With {' and '.join(_differences(run, [baseline]))}, {said}."

@@ -25,7 +25,7 @@ def quota_lines(listing: QuotaListing, *, all_jobs: bool) -> Iterator[str]:
     jobs = [
         row
         for queue in listing.queues
-        for state, found in (("holds", queue.holders), ("waits", queue.waiters))
+        for state, found in (("uses", queue.holders), ("waits", queue.waiters))
         for row in _job_rows(queue.name, state, found, most)
     ]
     if jobs:

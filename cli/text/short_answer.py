@@ -91,7 +91,7 @@ def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
     if has_message:
         page.fact("Message", message(answer.summary))
     elif is_unsaid and answer.waiting_since is not None and not warnings and not has_nodes:
-        page.fact("Said by", "nothing is known of what its scheduler says")
+        page.fact("Said by", "no message of its scheduler was found")
     for number, (about, each) in enumerate(warnings[: None if is_whole else _MOST_WARNINGS]):
         lead = shortened(f"{about}: {each.reason}" if each.reason else about, _WIDTH)
         page.labelled("" if number else "Warnings", f"{lead}: ", message(each.message, _LONGEST_WARNING))

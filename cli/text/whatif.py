@@ -35,7 +35,7 @@ _EFFECTS = {
     "moves": ("runs on other nodes", "run on other nodes"),
     "waits": ("then waits", "then wait"),
     "stops": ("loses Pods", "lose Pods"),
-    "unknown": ("cannot be judged", "cannot be judged"),
+    "unknown": ("may be affected", "may be affected"),
 }
 
 
@@ -153,7 +153,7 @@ def _submitted(page: TextLines, job: SubmittedJob) -> None:
         page.line(f"{title} would not start{f': {causes[0].summary}' if causes else ''}")
     rows = [("Because", clause) for each in causes[:1] for clause in each.clauses]
     rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
-    rows += [("Not judged", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
+    rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
     for label, lines in groupby(rows, itemgetter(0)):
         for index, (_, line) in enumerate(lines):
             page.line((f"  {'' if index else label:13}", LABEL), line)
@@ -184,7 +184,7 @@ def _admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[st
 
 def _not_judged(found: WhatIf, *, quoting: bool) -> Iterator[str]:
     if found.unread_pods:
-        yield "No Pods of other namespaces were read. If there are any, the nodes have less room"
+        yield "No Pods of other namespaces were read. If there are any, the nodes have less free capacity"
     if refused := [each for each in found.not_judged if each.said]:
         entities = listed(each.entity for each in refused)
         reasons = listed(dict.fromkeys(reason for each in refused for reason in each.said))
@@ -312,16 +312,17 @@ def _taint_eviction(eviction: TaintEviction) -> str:
 def _held(gang: HeldOutcome) -> str:
     """Whether there is room for a gang whose system decides when it may have Pods."""
     without = gang.room_without or ("ganger cannot tell" if gang.unknown_without else "there is no room")
+    waits = f"Not simulated: {gang.system} keeps {gang.group} waiting"
     if gang.unknown and gang.affected:
         return f"Cannot tell whether {gang.group} fits with the change: {gang.unknown}. Without it, {without}"
     if gang.unknown:
-        return f"Not simulated: {gang.system} holds {gang.group}. Cannot tell whether it fits: {gang.unknown}"
+        return f"{waits}. Cannot tell whether it fits: {gang.unknown}"
     if gang.room and gang.affected:
         return f"There is room for {gang.group} with the change: {gang.room}. {gang.system} can let it start"
     if gang.affected:
         return f"There is no room for {gang.group} with the change. Without it, {without}"
     room = "There is room for it" if gang.room else "There is no room for it"
-    return f"Not simulated: {gang.system} holds {gang.group}. {room} with and without the change"
+    return f"{waits}. {room} with and without the change"
 
 
 def summary_of(found: WhatIf) -> str:

@@ -293,7 +293,7 @@ def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
     if shape.resources:
         page.gap()
         if fitted:
-            page.line("    ", f"after room was taken for {so_many(fitted, 'other member')}:")
+            page.line("    ", f"after placing {so_many(fitted, 'other member')}:")
         heads = ["requested", "resource", "free on best node", f"free{where or ' in cluster'}"]
         if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
             heads.append("free on nodes it may not use")

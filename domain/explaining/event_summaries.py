@@ -174,9 +174,9 @@ def _pod_placed(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.Bind
 def _held(held: ev.NodesHeld) -> str:
     nodes = sorted({each.node for each in held.room})
     if not nodes:
-        return "holds no nodes any more"
-    end = "" if held.expected_end is None else f"; expected to have room at {rfc3339(held.expected_end)}"
-    return f"holds {so_many(len(nodes), 'node')}: {named(nodes)}{end}"
+        return "no longer reserves nodes"
+    end = "" if held.expected_end is None else f"; expected to be free at {rfc3339(held.expected_end)}"
+    return f"reserves {so_many(len(nodes), 'node')}: {named(nodes)}{end}"
 
 
 def _claim_changed(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.DevicesDeallocated) -> str:
@@ -260,5 +260,5 @@ def room_on(nodes: Sequence[str], waiting: int) -> str:
 
 def _compared(advice: ev.Advised) -> str:
     if advice.not_judged:
-        return f" (not judged: {', '.join(advice.not_judged)})"
+        return f" (not modelled: {', '.join(advice.not_judged)})"
     return " (its scheduler decided otherwise)" if advice.agreement == ev.DIFFERS else ""

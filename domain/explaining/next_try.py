@@ -94,7 +94,7 @@ def _because(state: State, first: Entity, second: Entity, holders: Container[str
     if first.priority != second.priority:
         return f"has priority {first.priority}, this one has {second.priority}"
     if first.name in holders:
-        return "has room that is held for it"
+        return "has nodes reserved for it"
     if first.is_short != second.is_short:
         return "has members on nodes, but fewer than its minimum"
     if namespaces_compete(state) and first.namespace != second.namespace:

@@ -161,7 +161,7 @@ def _own_room(state: State, entity: Entity, now: int) -> str:
     from ganger.domain.scheduling.gpu.reservations import reservations
 
     own = (each.nodes for each in reservations(state, now) if each.entity == entity.name)
-    return next((f"; it holds {so_many(len(nodes), 'node')}" for nodes in own), "")
+    return next((f"; it has reserved {so_many(len(nodes), 'node')}" for nodes in own), "")
 
 
 def _usage(state: State, entity: Entity) -> str:

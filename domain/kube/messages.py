@@ -52,7 +52,7 @@ def disruption(scheduler: str, kind: str) -> str:
 
 HELD_ROOM_MESSAGE = "Room that is held for another job counts as used."
 """ganger's own, in the condition of a refused Pod."""
-RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another can use its room"
+RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another gang can use its nodes"
 """The Event on such a Pod, in place of `preempted_by`."""
 
 

@@ -30,7 +30,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: '{{ $value }} gang(s) in {{ $labels.cluster }} hold nodes with fewer Pods than their minimum.'
+          summary: '{{ $value }} gang(s) in {{ $labels.cluster }} occupy nodes with fewer Pods than their minimum.'
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       - alert: GangerNoLeader
         # A leader that cannot bind counts as none. The second part is for schedulers that all stopped answering

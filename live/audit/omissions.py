@@ -79,7 +79,7 @@ class Omissions:
             nodes = f"{so_many(len(unknown), 'Node')} {number_of(len(unknown), 'is', 'are')}"
             yield f"{nodes} named in this log but not described: {named(unknown)}"
         if not any(self._nodes.values()):
-            yield "no Node is described in this log: to judge what fits, give a file with the Nodes, too"
+            yield "no Node is described in this log: to check what fits, give a file with the Nodes, too"
         if not self._has_status:
             yield (
                 "no status updates in this log: what the scheduler said of Pods is unknown,"

@@ -70,7 +70,7 @@ class Volcano(Adapter):
     kinds = frozenset({("scheduling.volcano.sh", "PodGroup")})
     schedulers = frozenset({_SCHEDULER})
     has_queues = True
-    not_admitted = "held before its queue"
+    not_admitted = "not admitted to its queue"
     lets_go = "Volcano lets it into its queue"
     vague = re.compile(r"^(?!.*Origin reason).*(pod group is (not )?ready|can possibly be assigned to)", re.S)
 

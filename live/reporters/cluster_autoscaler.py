@@ -50,7 +50,7 @@ def answer_in(event: Quoted) -> ScaleUpAnswer | None:
         return ScaleUpAnswer(_NAME, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),))
     if not event.reason and (request := _CONSUMES.search(event.message)):
         why = f"only ProvisioningRequest {request[1]} gets nodes for these Pods"
-        remedy = f"read the conditions of ProvisioningRequest {request[1]}; if it is over, make a new one"
+        remedy = f"read the conditions of ProvisioningRequest {request[1]}; if it is over, create a new one"
         return ScaleUpAnswer(_NAME, event, obstacles=(ScaleUpObstacle(why, remedy),))
     if event.reason != "NotTriggerScaleUp":
         return None

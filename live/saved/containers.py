@@ -149,4 +149,4 @@ class _Forward(_Guarded):
 
     def _check(self, position: int) -> None:
         if position > MOST_UNPACKED:
-            raise TooLarge(f"{self._name} holds more than {MOST_UNPACKED >> 30} GiB, the limit: {_UNPACK}")
+            raise TooLarge(f"{self._name} contains more than {MOST_UNPACKED >> 30} GiB, the limit: {_UNPACK}")

@@ -29,7 +29,7 @@ _OWN_CONDITION: Final = "ganger.dev/Preempted"
 _SPARED: Final = {
     "status": "False",
     "reason": "PreemptionCanceled",
-    "message": "the preemptor no longer needs the room",
+    "message": "the preemptor no longer needs the capacity",
 }
 
 

@@ -45,9 +45,9 @@ def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
     nodes = "1 node" if count == 1 else f"{count} nodes"
     if reservation.purpose is Purpose.LONG_WAIT:
         return _HELD, (
-            f"Holding {nodes} for this job, which has waited since {rfc3339(reservation.since_us)}. "
-            "Other jobs of its priority or less cannot take the room that it needs there, "
-            "unless their deadline comes before that room is expected to be free."
+            f"Reserving {nodes} for this job, which has waited since {rfc3339(reservation.since_us)}. "
+            "Other jobs of its priority or less cannot take the capacity that it needs there, "
+            "unless their deadline comes before that capacity is expected to be free."
         )
     is_lost = reservation.purpose is Purpose.LOST_MEMBER
     whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"
@@ -55,7 +55,7 @@ def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
         kind, _, name = reservation.entity.split("/")
         whom = f"the next Pod of {kind} {name}"
     until = "" if reservation.until_us is None else f", until {rfc3339(reservation.until_us)}"
-    return _KEPT, f"Keeping room on {nodes} for {whom}{until}."
+    return _KEPT, f"Reserving capacity on {nodes} for {whom}{until}."
 
 
 def _pods_of(state: State, name: str) -> list[Pod]:

@@ -60,7 +60,7 @@ class ShortGangs:
                     count = _count(state, tree, succeeded())
                 if count < root.min_count:
                     parts = "Pods" if root.kind == POD_GROUP else "groups"
-                    sentence = f"the gang is short: {count} of {root.min_count} {parts} are bound"
+                    sentence = f"the gang is below its minimum: {count} of {root.min_count} {parts} are bound"
             if sentence != self.sentences.pop(name, ""):
                 changed.append(name)
             if sentence:

@@ -65,7 +65,7 @@ def disagreements(
     entity: str | None = None,
     limit: int,
 ) -> DisagreementList:
-    """At most `limit` disagreements between two moments, of one `entity` or of all.
+    """At most `limit` disagreements between two points in time, of one `entity` or of all.
 
     Raises BadRequest if ganger is the scheduler of the cluster.
     """

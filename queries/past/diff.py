@@ -1,4 +1,4 @@
-"""The differences between two moments of a cluster."""
+"""The differences between two points in time of a cluster."""
 
 from ganger.domain.explaining.difference import StateDifference, difference
 from ganger.queries.times.moments import Moment

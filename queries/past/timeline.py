@@ -35,7 +35,7 @@ DAY: Final = 86_400 * SECOND
 """The usual length of a timeline."""
 
 _STEPS_S: Final = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200)
-"""The distances between two moments, in seconds; longer ones are whole days."""
+"""The distances between two points in time, in seconds; longer ones are whole days."""
 
 
 class TimelinePart(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -108,7 +108,7 @@ def timeline(
     points: int = USUAL_POINTS,
     about: tuple[Kind, str] | None = None,
 ) -> Timeline:
-    """The cluster between two moments, at no more than `points` times: round ones, then the end.
+    """The cluster between two points in time, at no more than `points` times: round ones, then the end.
 
     `until` is now if it is None, or the last event if that is more than a day ago and not before `since`.
     `since` is a day before, or when the log begins. With `about`, an object, they are its first event, and

@@ -36,7 +36,7 @@ _HAPPENED: Final = {
     "Deleted": "deleted",
     "Bound": "bound",
     "Placed": "bound",
-    "Assumed": "given room",
+    "Assumed": "assigned to a node",
     "Nominated": "nominated",
     "Evicted": "preempted",
 }

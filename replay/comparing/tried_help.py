@@ -124,7 +124,7 @@ class HelpTrials:
         proved = {key: each for key, each in named if (each.kind, each.subjects, each.after) in made}
         if name not in proved:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
-            raise NotFound(f'change "{name}" does not help {title(subject)} at this moment; {others}')
+            raise NotFound(f'change "{name}" does not help {title(subject)} at this time; {others}')
         change, head = proved[name], cluster.log.head().position
         remedy = made[change.kind, change.subjects, change.after]
         moment = question.at or Moment(told.at.position, cluster.clock.now())

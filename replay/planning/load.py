@@ -177,7 +177,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
             return at if at < self.begin_us else self.begin_us + (at - self.begin_us) // factor
 
         if self.jobs and sooner(self.jobs[-1].submitted_us) > LATEST // 2:
-            raise CannotPlan("--speedup is too small: the load would last for thousands of years")
+            raise CannotPlan("--speedup is too small: the jobs would last for thousands of years")
         jobs = (
             replace(job, created_us=sooner(job.created_us), submitted_us=sooner(job.submitted_us))
             for job in self.jobs

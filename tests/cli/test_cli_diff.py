@@ -1,4 +1,4 @@
-"""diff: what changed between two moments."""
+"""diff: what changed between two points in time."""
 
 import json
 

@@ -181,7 +181,7 @@ def test_a_log_of_slurm_tells_how_many_nodes_are_enough(ganger, folder):
     job = "{}|0|60|01:00:00|cpu=8,gres/gpu=8,node=1\n"
     (folder / "log").write_text("JobID|Submit|Start|Elapsed|AllocTRES\n" + "".join(map(job.format, range(3))))
     words = ("plan", "log", "--policy", "gpu", "--workers", "1", "--goal", "max=1h")
-    assert "the load has no nodes: add --node gpu=8" in ganger.error(*words)
+    assert "the trace lists no nodes: add --node gpu=8" in ganger.error(*words)
     answer = ganger.out(*words, "--node", "gpu=8")
     assert answer.splitlines()[1].startswith("as it was")
     assert "2 nodes are enough and 1 is not" in answer

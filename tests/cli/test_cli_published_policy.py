@@ -29,7 +29,7 @@ def test_the_annotation_has_the_settings_and_no_names():
     ("annotation", "said", "code", "text"),
     [
         pytest.param(GPU, "", "scheduling.fits", "fits on n1", id="no hold"),
-        pytest.param(GPU, HELD_ROOM_MESSAGE, "scheduling.heldForAnother", "holds some", id="hold"),
+        pytest.param(GPU, HELD_ROOM_MESSAGE, "scheduling.heldForAnother", "has reserved some", id="hold"),
         pytest.param(OWN, "", "scheduling.notJudged", "profiles of ganger", id="own profile"),
         pytest.param(None, "", *UNREAD, id="forbidden"),
         pytest.param(GPU.replace("one", "two"), "", *UNREAD, id="of an earlier holder"),

@@ -91,9 +91,7 @@ def _all_are_decided(pods: dict[str, Manifest]) -> bool:
 
 
 def _print(what: str, pods: dict[str, Manifest]) -> None:
-    print(
-        f"  {what:32}" + ", ".join(f"{job} holds {gpus}" for job, gpus in holding(pods).items()), flush=True
-    )
+    print(f"  {what:32}" + ", ".join(f"{job} uses {gpus}" for job, gpus in holding(pods).items()), flush=True)
 
 
 def _print_large_gang(cluster: RealCluster, scheduler: str) -> None:
@@ -103,7 +101,7 @@ def _print_large_gang(cluster: RealCluster, scheduler: str) -> None:
     )
     for ended, (large, small) in enumerate(large_gang.small_jobs_before_it(cluster, scheduler), 1):
         print(
-            f"  {f'small job {ended} has ended':32}the gang holds {large}, small jobs hold {small}",
+            f"  {f'small job {ended} has ended':32}the gang uses {large}, small jobs use {small}",
             flush=True,
         )
 

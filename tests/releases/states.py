@@ -17,6 +17,8 @@ _PARTS = (
     "position at config observed listed pods groups composites node_records absent priority_classes budgets"
     " nominated evicted assumed vacancies"
 ).split()
+_RENAMED = {"hold": "gate"}
+"""The names that fields of a release have today. Snapshots store no names."""
 
 
 def states(cluster: Cluster) -> Iterator[State]:
@@ -49,7 +51,7 @@ def differences(then: Any, now: Any, path: str = "") -> Iterator[str]:
     """Where `now` is not `then`. Records may have gained fields, but nothing else may differ."""
     if isinstance(then, dict) and isinstance(now, dict):
         for name, value in then.items():
-            yield from differences(value, now.get(name, "lost"), f"{path}.{name}")
+            yield from differences(value, now.get(_RENAMED.get(name, name), "lost"), f"{path}.{name}")
     elif isinstance(then, list) and isinstance(now, list) and len(then) == len(now):
         for index, (old, new) in enumerate(zip(then, now, strict=True)):
             yield from differences(old, new, f"{path}[{index}]")

@@ -280,7 +280,7 @@ def test_events_and_manifests_by_position(cluster: Cluster) -> None:
     cluster.append([ev.SchedulerConfigured()], actor="user")
     assert isinstance(cluster.event(1).payload, ev.PodAdded)
     assert cluster.manifest_at(1)["metadata"]["name"] == "a"
-    with pytest.raises(CorruptLog, match="position 2: SchedulerConfigured holds no manifest"):
+    with pytest.raises(CorruptLog, match="position 2: SchedulerConfigured contains no manifest"):
         cluster.manifest_at(2)
     with pytest.raises(Expired, match="there is no event at position 3"):
         cluster.event(3)

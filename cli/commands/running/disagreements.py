@@ -97,6 +97,8 @@ def _notes(found: "DisagreementList", output: str | None) -> None:
     elif output is None:
         note("For the manifests of one, add its name and `--limit 1 -o yaml`.")
     if found.explained:
-        note(f"Left out: {so_many(found.explained, 'difference')} that the moments before or after explain.")
+        note(
+            f"Left out: {so_many(found.explained, 'difference')} that events shortly before or after explain."
+        )
     if found.more:
         note("There are older differences: use --limit or --until.")

@@ -43,7 +43,7 @@ def _held(state: State, pod: Pod, claims: Iterable[str], devices: str) -> Iterat
             for user in _consumers(state, state.devices.claims[key])
         }
         priorities.update(users or {f"ResourceClaim/{key}": None})
-    verb = number_of(len(priorities), "holds", "hold")
+    verb = number_of(len(priorities), "uses", "use")
     yield ClaimObstacle((Listed.of(*priorities), f" {verb} {devices}"), tuple(priorities))
     if lower := [user for user, each in priorities.items() if each is not None and each < pod.spec.priority]:
         have = f" {number_of(len(lower), 'has', 'have')} a lower priority"

@@ -121,7 +121,7 @@ def _with_reserved(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits:
     where = named(compressed(sorted({str(pod.nominated) for pod in pods})))
     which = Listed.of(*(pod.subject for pod in pods))
     return found._replace(
-        reasons=(*found.reasons, (f"room on {where} is reserved for ", which, ", by nomination")),
+        reasons=(*found.reasons, (f"capacity on {where} is reserved for ", which, ", by nomination")),
         objects=(*found.objects, *(pod.subject for pod in pods[:_MOST_OBJECTS])),
     )
 

@@ -32,7 +32,7 @@ def unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
         key = use.key_for(pod.key)
         if (claim := objects.claims.get(key)) is None:
             missing = (
-                f"was not made yet for its ephemeral volume {use.name}"
+                f"was not created yet for its ephemeral volume {use.name}"
                 if use.ephemeral
                 else f"does not exist in namespace {pod.namespace}"
             )
@@ -45,7 +45,7 @@ def unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
             yield about(claim, "is being deleted")
         elif use.ephemeral and claim.owner_uid != pod.uid:
             yield about(
-                claim, f"has the name for its ephemeral volume {use.name}, but was not made for this Pod"
+                claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
             )
         elif not claim.is_bound and not objects.is_delayed(claim):
             yield about(claim, f"is not bound: {_why_unbound(objects, claim)}")
@@ -69,7 +69,7 @@ def _why_unbound(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
     if storage_class is None and claim.request.storage_class:
         return f"its StorageClass {claim.request.storage_class} does not exist"
     if storage_class is not None and storage_class.provisions:
-        return f"{storage_class.provisioner} (StorageClass {storage_class.name}) has made no volume"
+        return f"{storage_class.provisioner} (StorageClass {storage_class.name}) has created no volume"
     return _no_match(objects, claim)
 
 
@@ -89,7 +89,7 @@ def _no_match(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
     Those of other namespaces are only counted, since the name of a volume often tells of its claim.
     """
     name = claim.request.storage_class
-    start = f"StorageClass {name} makes no volumes" if name else "it has no StorageClass"
+    start = f"StorageClass {name} creates no volumes" if name else "it has no StorageClass"
     volumes = [volume for volume in objects.volumes.values() if volume.storage_class == name]
     volumes.sort(key=lambda volume: (volume.claim is not None, volume.name))
     namespace = claim.key.partition("/")[0]

@@ -21,7 +21,7 @@ from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fiel
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
 _ORDERED_READY: Final = Order(
-    "each Pod is made when the one before it is ready (OrderedReady)",
+    "each Pod is created when the one before it is ready (OrderedReady)",
     ("main",),
     "with podManagementPolicy: Parallel",
 )

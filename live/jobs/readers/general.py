@@ -74,7 +74,7 @@ class GeneralReader(JobReader):
             said = each.quoted(self.controller, reason or name, each.text("message"))
             if value == "True" if _FAULT.search(name) else value == "False" and _FAULT.search(reason):
                 return OperatorStatus(
-                    Progress.WAITS, "a condition in its status tells of a fault", said, is_fault=True
+                    Progress.WAITS, "a condition in its status reports a fault", said, is_fault=True
                 )
             if value == "False" and name in _WELL and unready is None:
                 unready = OperatorStatus(Progress.WAITS_FOR_READY, f"its condition {name} is False", said)

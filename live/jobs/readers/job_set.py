@@ -24,7 +24,7 @@ from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, fields
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
 BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
-FOLLOWERS: Final = "the other Pods of a Job are made when its first one has a node (exclusive-topology)"
+FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a node (exclusive-topology)"
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"
 _PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
@@ -130,7 +130,7 @@ def is_refusal_of_follower(message: str) -> bool:
 
 
 def _order(whole: Section, replicated: Sequence[Section]) -> Order | None:
-    rule = "each replicated job is made when those before it are ready"
+    rule = "each replicated job is created when those before it are ready"
     if later := tuple(each.text("name") for each in replicated if each.each("dependsOn")):
         return Order(f"{rule} (dependsOn)", later, "without dependsOn")
     if whole.at("spec", "startupPolicy").text("startupPolicyOrder") == "InOrder":

@@ -49,7 +49,7 @@ class _ReplicaSpecsReader(JobReader):
             )
             minimum = max(minimum or 0, elastic)
         suspended = policy.if_true("suspend")
-        rule = "the launcher is made when all workers are ready"
+        rule = "the launcher is created when all workers are ready"
         is_ordered = spec.text("launcherCreationPolicy") == "WaitForWorkersReady"
         manager = policy.manager(f"kubeflow.org/{self.controller}", _TRAINING_OPERATOR)
         runs = manager and status.condition(self.controller, "Running")

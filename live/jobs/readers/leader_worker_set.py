@@ -26,12 +26,12 @@ _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
 
 _LEADER_READY: Final = Order(
-    "workers are made when their leader is ready (LeaderReady)",
+    "workers are created when their leader is ready (LeaderReady)",
     ("worker",),
     "with startupPolicy: LeaderCreated",
 )
 _LEADER_BOUND: Final = Order(
-    "workers are made when their leader has a node (exclusive-topology)",
+    "workers are created when their leader has a node (exclusive-topology)",
     ("worker",),
     f"without the annotation {EXCLUSIVE_GROUPS}",
     needs_only_node=True,

@@ -37,7 +37,7 @@ _CLUSTER_SPEC: Final = fields(
 )
 
 _SUBMITTER: Final = "submitter"
-_AFTER_CLUSTER: Final = Order("the submitter is made when the RayCluster is ready", (_SUBMITTER,))
+_AFTER_CLUSTER: Final = Order("the submitter is created when the RayCluster is ready", (_SUBMITTER,))
 
 # The containers that the operator adds. Source: KubeRay 1.7, common/pod.go and common/job.go.
 _AUTOSCALER: Final = {

@@ -45,7 +45,7 @@ class VolcanoJobReader(JobReader):
         later = tuple(
             role.name for role, task in zip(roles, tasks, strict=True) if task.at("dependsOn").fields
         )
-        rule = "a task is made when those that it depends on are ready"
+        rule = "a task is created when those that it depends on are ready"
         namespace = Section(manifest).at("metadata").text("namespace") or "default"
         resume = shlex.join(("vcctl", "job", "resume", "-N", name, "-n", namespace))
         return JobFacts(

@@ -232,7 +232,7 @@ def _stored(state: State, target: Target) -> StoredObject | None:
     return state.other_objects.get(target[0], {}).get(target[1])
 
 
-def _as_observed(stored: StoredObject) -> writes.Json:
+def _as_observed(stored: StoredObject) -> Json:
     return msgspec.json.decode(stored.observed or stored.body, type=dict[str, Any])
 
 

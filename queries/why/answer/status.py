@@ -137,7 +137,7 @@ def _cause_of_hold(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCau
 def _refused(unit: SchedulingUnit, status: Status) -> Status:
     """ganger's own refusal, under the words of the scheduler."""
     found = status.summary if status.cause is None else status.cause.phrase
-    unsaid = (f"nothing is known of what {unit.scheduler} says. ganger finds: ", *found)
+    unsaid = (f"no message of {unit.scheduler} was found. ganger finds: ", *found)
     summary = (unit.reported.message,) if unit.reported.message else unsaid
     at = LogMoment(position=unit.state.position, time=status.at.time)  # a dry run is not in the log
     return replace(status, at=at, summary=summary, attempt=None, is_queue_known=False)

@@ -40,7 +40,7 @@ def with_queues(load: Load, path: Path) -> Load:
     Of Kueue's Configuration, only the presence of fair sharing counts.
     """
     if all(job.workload is None for job in load.jobs):
-        raise CannotPlan(f"--queues {path} would change nothing: no job of this load is in a queue of Kueue")
+        raise CannotPlan(f"--queues {path} would change nothing: no job is in a queue of Kueue")
     file = _QueueFile(path)
     given = [QueueChange(load.begin_us, *key, canonical(each.value)) for key, each in file.objects.items()]
     kept = (each for each in load.queues if (each.kind, each.key) not in file.objects)
@@ -81,7 +81,7 @@ class _QueueFile:
                 for index, flavor in enumerate(group.each("flavors")):
                     if (name := flavor.text("name")) not in known:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
-                        rule = "neither this file nor the load has such a ResourceFlavor"
+                        rule = "neither this file nor the recorded cluster has such a ResourceFlavor"
                         raise self.refusal(document, str(faults.not_found(field, name, rule)))
 
     def check_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:

@@ -50,7 +50,7 @@ def _left_open(objects: QuotaObjects) -> Iterator[str]:
         if stop.cause == "unknownPolicy":
             yield f"{stop.field}: {stop.value} of {stop.kind} {stop.name} (an unknown value)"
         elif stop.cause == "unread":
-            yield "the labels of Namespaces that are not in the load (each namespaceSelector selects them)"
+            yield "the labels of Namespaces that are not in the input (each namespaceSelector selects them)"
     for queue in objects.cluster_queues.values():
         if queue.checks:
             yield "admission checks (they pass at once)"

@@ -57,7 +57,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, cluster: prod}
             exp_annotations:
-              summary: 1 gang(s) in prod hold nodes with fewer Pods than their minimum.
+              summary: 1 gang(s) in prod occupy nodes with fewer Pods than their minimum.
               page: https://ganger.example.com/clusters/prod/ui/why
   - name: a takeover is no alert, and another program's leader is no help
     interval: 1m

@@ -48,11 +48,13 @@ def test_held_nodes_are_marked(api: Api) -> None:
     api.settle()
     api.clock.advance_to(api.clock.now() + 60 * SECOND)
     own = api.client.get("/ui/namespaces/default/pods/big").text
-    assert re.search(r'node-full reserved".*held for it', own)
+    assert re.search(r'node-full reserved".*reserved for it', own)
     api.post(PODS, pod("small", gpu=1))
     api.settle()
     page = api.client.get("/ui/namespaces/default/pods/small").text
-    assert re.search(r'node-held reserved".*kept off.*held for Pod default/big.*7 of 8 GPUs unused', page)
+    assert re.search(
+        r'node-held reserved".*not available.*reserved for Pod default/big.*7 of 8 GPUs unused', page
+    )
     (domain,) = api.get("/ganger/v1/namespaces/default/pods/small/map")["domains"]
     assert [(each["finding"], each["heldFor"]) for each in domain["nodes"]] == [("held", ["Pod/default/big"])]
 

@@ -80,7 +80,7 @@ def test_a_waiting_gang_has_its_numbers(waiting: Api) -> None:
     for said in (
         "2 Pods · 2 cpu",
         "5 hours waiting",
-        "2 jobs hold cpu",
+        "2 jobs use cpu",
         "1 job came later and started first",
     ):
         assert said in text

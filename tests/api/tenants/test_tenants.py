@@ -220,7 +220,7 @@ def test_why_hides_which_pod_of_the_other_tenant_holds_a_device(api: Api) -> Non
         api.served.cluster.apply(manifests)
         api.settle()
     for url in (f"{OURS}/pods/p/why?level=3", "/ui/namespaces/default/pods/p"):
-        assert "zzholder holds 2 devices" in api.client.get(url, headers=ADMIN).text
+        assert "zzholder uses 2 devices" in api.client.get(url, headers=ADMIN).text
         _checked(api, secrets_of(api), "GET", url)
 
 

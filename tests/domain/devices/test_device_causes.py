@@ -35,7 +35,7 @@ CASES: dict[str, list[Manifest]] = {
         pool([device("d0", "t4"), device("d1")], "n2"),
         claim("x", request("h100")),
     ],
-    "n1 has 0 of 1 free; ResourceClaim default/y holds 1 device on n1": [ONE, holding("y", "d0"), claim("x")],
+    "n1 has 0 of 1 free; ResourceClaim default/y uses 1 device on n1": [ONE, holding("y", "d0"), claim("x")],
     "n1 has 0 of 1 free; its other requests need 1 device on n1": [ONE, claim("x", request(), request())],
     "(request r0/a1) needs 2 devices": [ONE, claim("x", [request(count=3), request(count=2)])],
     "the taint broken:NoSchedule of the driver is not tolerated": [
@@ -109,7 +109,7 @@ def test_holders_are_told_apart_from_members(priority: int) -> None:
     own: dict[str, Any] = {"priorityClassName": "own"}
     cluster.apply([group("g", 2, **own), gpu_user("a", group="g", **own), gpu_user("b", group="g", **own)])
     cause = cause_of(cluster, "PodGroup/default/g")
-    assert "n1 has 0 of 2 free; Pod default/low holds 1 device on n1" in cause.text
+    assert "n1 has 0 of 2 free; Pod default/low uses 1 device on n1" in cause.text
     assert "other members need 1 device on n1" in cause.text
     assert ("Kubernetes does not evict Pods for devices" in cause.text) is (priority > 0)
     assert "Pod/default/low" in cause.objects
@@ -131,7 +131,7 @@ def test_devices_are_named_beside_cpu_only_if_they_are_short_too(count: int) -> 
     cluster.apply([claim("x", request(count=count)), gpu_user("p", "x", cpu="1")])
     cause = cause_of(cluster, "Pod/default/p")
     assert cause.kind is CauseKind.RESOURCES
-    assert ("Pod default/first holds 1 device on n1" in cause.text) is (count == 2)
+    assert ("Pod default/first uses 1 device on n1" in cause.text) is (count == 2)
 
 
 def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:

@@ -144,10 +144,10 @@ CASES = [
     pytest.param(
         ev.NodesHeld(entity=POD, room=(ev.HeldRoom(node="n1", pod="default/a", pods=1),)),
         POD,
-        "holds 1 node: n1",
+        "reserves 1 node: n1",
         id="NodesHeld",
     ),
-    pytest.param(ev.NodesHeld(entity=POD), POD, "holds no nodes any more", id="a hold ends"),
+    pytest.param(ev.NodesHeld(entity=POD), POD, "no longer reserves nodes", id="a hold ends"),
     pytest.param(ev.PodPlaced(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="PodPlaced"),
     pytest.param(refused(POD), POD, "volcano says: Unschedulable: no room", id="VerdictObserved"),
     pytest.param(

@@ -31,7 +31,7 @@ CASES: dict[str, list[Manifest]] = {
     "x is not bound: its StorageClass fast does not exist": [claim("x", "fast"), P],
     "its volume v does not exist": [claim("x", volumeName="v"), P],
     "its volume v is too small": [claim("x", volumeName="v"), volume("v", size=1), P],
-    "broken.io (StorageClass s) has made no volume": [
+    "broken.io (StorageClass s) has created no volume": [
         storage_class("s", "broken.io", delayed=False),
         claim("x", "s"),
         P,

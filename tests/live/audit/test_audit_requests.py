@@ -235,7 +235,7 @@ def test_what_a_log_lacks_is_said(lines: list[Line], expected: list[str]) -> Non
 
 
 def test_without_nodes_nothing_can_be_judged() -> None:
-    found = "no Node is described in this log: to judge what fits, give a file with the Nodes, too"
+    found = "no Node is described in this log: to check what fits, give a file with the Nodes, too"
     assert read(created(), STATUS)[1] == (FIRST, found)
 
 

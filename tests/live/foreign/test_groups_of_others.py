@@ -283,7 +283,7 @@ def test_events_of_both_kinds_are_heard(
     group["status"] = {"phase": "Pending"}
     with observed(tmp_path, added(*objects)) as cluster:
         told = why(cluster, POD_GROUP, "default/train")
-    assert (told.summary, told.attempts) == ("held before its queue: no quota", 7)
+    assert (told.summary, told.attempts) == ("not admitted to its queue: no quota", 7)
 
 
 def test_an_event_that_is_over_says_nothing(tmp_path: Path) -> None:

@@ -37,7 +37,9 @@ def test_why_names_the_pod_for_which_room_is_reserved(sqlite_store: Store, cpu: 
 
     cause = why(record.cluster, POD, "default/p").cause
     assert cause is not None
-    assert cause.text.endswith("; room on n1 is reserved for Pod default/urgent, by nomination") is is_named
+    assert (
+        cause.text.endswith("; capacity on n1 is reserved for Pod default/urgent, by nomination") is is_named
+    )
 
 
 def test_the_state_has_the_last_nomination_whatever_else_changes(sqlite_store: Store) -> None:

@@ -212,7 +212,7 @@ def test_without_the_store_the_condition_tells_of_held_room(more, code):
     told = _without_store("Pod/default/small", _refused(pod("small"), message))
     *_, found = (each for each in told.findings if each.code.startswith("scheduling."))
     assert found.code == f"scheduling.{code}"
-    assert ("ganger schedule holds" if more else "not read from the Lease") in found.text
+    assert ("ganger schedule has reserved" if more else "not read from the Lease") in found.text
 
 
 def test_without_the_store_no_pod_of_a_gang_that_lacks_members_is_said_to_fit():

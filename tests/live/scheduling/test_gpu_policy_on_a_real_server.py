@@ -190,7 +190,7 @@ def test_a_large_gang_starts_although_small_jobs_keep_coming(world: World) -> No
         running += [each for each in world.active("stream") if node_of(each) and name_of(each) not in known]
     world.running("big", 3)
     assert any(map(is_unschedulable, world.active("stream")))
-    assert world.told(waiting[0], "NodesHeld").startswith("Holding 3 nodes for this job")
+    assert world.told(waiting[0], "NodesHeld").startswith("Reserving 3 nodes for this job")
 
 
 @pytest.mark.parametrize("succeeded", [0, 1], ids=["of all", "after one has succeeded"])
@@ -220,7 +220,7 @@ def test_kept_room_is_told_and_ends_when_the_job_is_being_deleted(world: World) 
     world.create(job("ending", 2))
     lost, other = world.running("ending", 2)
     world.fail(lost, replaced_in_s=3600)
-    assert world.told(other, "RoomKept").startswith("Keeping room on 1 node")
+    assert world.told(other, "RoomKept").startswith("Reserving capacity on 1 node")
     world.create(job("next"))
     world.refused("next", 1)
     world.cluster.patch("Job", "ending", {"metadata": {"finalizers": ["example.com/slow"]}})

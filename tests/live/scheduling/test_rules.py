@@ -324,7 +324,7 @@ def test_why_names_the_cause(sqlite_store):
     assert codes_of(cluster, "podgroup", "g") == ["binding.failed", "binding.short"]
     assert codes_of(cluster, "podgroup", "big")[0] == "scheduling.resources"
     assert why(cluster, kind_named("podgroup"), "default/big").attempt is not None
-    assert "nothing is known" not in render_why(why(cluster, kind_named("podgroup"), "default/big")).plain
+    assert "no message of" not in render_why(why(cluster, kind_named("podgroup"), "default/big")).plain
     assert codes_of(cluster, "pod", "odd-0") == ["scheduling.minimum"]
     assert codes_of(cluster, "pod", "theirs")[0].startswith("scheduling.")
 

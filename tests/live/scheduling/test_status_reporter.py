@@ -275,7 +275,7 @@ def test_a_short_gang_has_a_condition_an_event_and_a_metric(world):
     world.bind("ml/g0")
     world.bind("ml/g1", refused="denied by a policy")
     world.settle()
-    short = "the gang is short: 1 of 2 Pods are bound"
+    short = "the gang is below its minimum: 1 of 2 Pods are bound"
     assert world.condition("ml/g1")["message"] == f"{short}; denied by a policy"
     assert world.notes("g0", "Scheduled") == ["Successfully assigned ml/g0 to n"]
     assert world.notes("g0", "GangShort") == [short]
@@ -402,7 +402,7 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
     world.decide()
     world.settle()
     (note,) = world.notes("g0", "NodesHeld")
-    assert note.startswith("Holding 1 node for this job, which has waited since ")
+    assert note.startswith("Reserving 1 node for this job, which has waited since ")
     (before,) = reservations(world.cluster.state, world.now)
     world.put({**{"n": NODE, "m": other}[before.nodes[0]], "spec": {"unschedulable": True}})
     world.decide()
@@ -438,7 +438,7 @@ def test_kept_room_and_a_release_are_told_and_counted(world):
     world.put({**first, "status": {"phase": "Failed"}})
     world.settle()
     (note,) = world.notes("g1", "RoomKept")
-    assert note.startswith("Keeping room on 1 node for the gang to replace what it has lost, until ")
+    assert note.startswith("Reserving capacity on 1 node for the gang to replace what it has lost, until ")
     assert measured("ganger_held_nodes", purpose="lostMember") == 1
     world.now += 120 * SECOND
     world.put(_pod("secret/next", 8))

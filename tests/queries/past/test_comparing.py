@@ -1,4 +1,4 @@
-"""What differs between two moments of a cluster that really ran."""
+"""What differs between two points in time of a cluster that really ran."""
 
 from collections.abc import Callable
 

@@ -205,7 +205,7 @@ def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, se
     assert (told.verdict, queued.lane) == (
         ("WaitingOnBinding", "binding") if selected else ("Pending", "active")
     )
-    because = "disk.example.com (StorageClass disk) has yet to make a volume for PersistentVolumeClaim c"
+    because = "disk.example.com (StorageClass disk) has yet to create a volume for PersistentVolumeClaim c"
     assert [each.because for each in waiting] == [because] * selected
     waits = ", but p waits for disk.example.com to make a volume for PersistentVolumeClaim c"
     assert told.finding == f"1 Pod fits on n1{waits if selected else ''}"

@@ -71,7 +71,7 @@ MOMENTS = [
         PREEMPTING,
         "2 Insufficient nvidia.com/gpu",
         "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free; "
-        "there is room once 2 Pods of lower priority made way",
+        "it fits after evicting 2 Pods of lower priority",
         agrees=True,
     ),
     Moment(
@@ -282,8 +282,8 @@ MOMENTS = [
         "podgroup/urgent-ffbe2ee3-0936-45ab-8fe0-90091790642d",
         HELD,
         "overused nvidia.com/gpu",
-        "there would be room if 2 Pods of lower priority made way, but Volcano evicts none for a "
-        "gang that it holds",
+        "it would fit after evicting 2 Pods of lower priority, but Volcano evicts none for a "
+        "gang that it has not admitted",
         agrees=True,
     ),
     Moment(
@@ -293,7 +293,7 @@ MOMENTS = [
         PREEMPTING,
         "2 Pipelined, 2 minAvailable",
         "it needs 2 Pods, urgent-0 does not fit: it requests 1 nvidia.com/gpu, the best node has 0 free; "
-        "there is room once 2 Pods of lower priority made way",
+        "it fits after evicting 2 Pods of lower priority",
         agrees=True,
     ),
 ]
@@ -315,7 +315,7 @@ def test_why(moment: Moment, listed: bool, tmp_path: Path) -> None:
     assert told.verdict is moment.verdict
     assert moment.said in told.summary
     words = "" if told.scheduler is None else told.scheduler.message
-    assert told.summary in (words, f"not admitted: {words}", f"held before its queue: {words}")
+    assert told.summary in (words, f"not admitted: {words}", f"not admitted to its queue: {words}")
     assert told.finding in {moment.finding.format(which) for which in (1, 2)}
     assert told.agrees is moment.agrees
     assert bool(told.not_judged) is (moment.agrees is None and bool(moment.said) and told.admission is None)

@@ -32,7 +32,7 @@ class ClaimsNotReady(Check):
                 return PodFault(
                     self.codes[0],
                     "cannot get a volume",
-                    ((f"{_maker(case, claim)} failed to make a volume",),),
+                    ((f"{_maker(case, claim)} failed to create a volume",),),
                     advice(
                         "fixVolume",
                         "check the StorageClass, its provisioner and the storage's quota",
@@ -50,7 +50,7 @@ class ClaimsNotReady(Check):
         chosen = next((claim for claim in _unbound_claims(case, pod) if claim.selected_node), None)
         if chosen is not None and chosen.volume is None and not is_refused:
             which = f" for PersistentVolumeClaim {chosen.name}" if named else ""
-            awaited = f"{_maker(case, chosen)} has yet to make a volume{which}"
+            awaited = f"{_maker(case, chosen)} has yet to create a volume{which}"
         elif (node := pod.node or pod.nominated) and not is_refused:
             found = not_ready(case.state, replace(pod, node=node))
             if found is None or found.waits_for is None:

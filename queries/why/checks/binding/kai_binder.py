@@ -101,7 +101,7 @@ def _failed(case: Case, error: Quoted) -> PodFault:
     failure = bind_failure(error.message, is_known=True)
     is_lasting = error.last - error.since > _PATIENCE_US or (failure is not None and failure.is_denied)
     why: Phrase = ("KAI chose a node, but its binder failed, and tries again",)
-    remedies = advice("fixBinding", "mend what the binder reports; its log has more", _FIND_BINDER)
+    remedies = advice("fixBinding", "fix what the binder reports; its log has more details", _FIND_BINDER)
     if found := _RESERVATION.search(error.message):
         holder, is_lasting = Ref.of(f"Pod/{found[1]}"), True
         state = Private(holder, _waiting_reason(case, holder), "")

@@ -23,7 +23,7 @@ class ShortGang(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.WAITS,
-            summary=("its gang is short",),
+            summary=("its gang is below its minimum",),
             clauses=(
                 (f"it has {bound} on nodes, and needs {needs}",),
                 ("it is retried before other gangs of its priority",),

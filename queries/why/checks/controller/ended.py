@@ -60,7 +60,7 @@ class EndedCheck(Check):
 def _restarts(case: Case, part: JobPart) -> Finding:
     leaving = [pod for pod in case.job.pods if pod.deletion is not None and not pod.terminal]
     clauses: list[Phrase] = [
-        ("after the failure of ", part.ref, ", its Pods are made again when the old ones have ended")
+        ("after the failure of ", part.ref, ", its Pods are created again when the old ones have ended")
     ]
     remedies: tuple[Remedy, ...] = ()
     if leaving:
@@ -85,7 +85,7 @@ def _aborted(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
         status=Effect.BLOCKS,
         summary=("it is aborted",),
         clauses=(
-            (part.ref, f" was suspended or aborted{_when(said)}, and makes no Pods until it is resumed"),
+            (part.ref, f" was suspended or aborted{_when(said)}, and creates no Pods until it is resumed"),
         ),
         said=said if said.message else None,
         remedies=(Remedy(kind="resume", phrase=("resume ", part.ref), commands=(facts.resume,)),),
@@ -97,7 +97,7 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
     is_top = part is case.job.parts[0]
     failed = [pod for pod in case.job.pods if pod.phase == "Failed"]
     last = max(failed, key=lambda pod: (pod.created_us, pod.key), default=None)
-    clauses: list[Phrase] = [(part.ref, f" has failed{_when(said)}, and makes no more Pods")]
+    clauses: list[Phrase] = [(part.ref, f" has failed{_when(said)}, and creates no more Pods")]
     if said.reason == "BackoffLimitExceeded":
         clauses.append(("its Pods have failed more often than its backoffLimit allows",))
     if said.reason == "ValidationFailed":

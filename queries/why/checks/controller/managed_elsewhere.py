@@ -38,7 +38,7 @@ class ManagedElsewhereCheck(Check):
                 ("managedBy of ", part.ref, f" is {manager}"),
                 ("MultiKueue runs its Pods in a worker cluster: ask there",)
                 if manager == _MULTI_KUEUE
-                else ("only that controller makes its Pods, and this cluster has none of them",),
+                else ("only that controller creates its Pods, and this cluster has none of them",),
             ),
             not_judged=("managedBy",),
         )

@@ -24,7 +24,7 @@ class NoJobYetCheck(Check):
             return
         last = (top.manifest.get("status") or {}).get("lastScheduleTime")
         clauses: list[Phrase] = [
-            (f"it makes one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)
+            (f"it creates one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)
         ]
         if last is not None:
             fate = "is gone" if case.has_read(BatchJobReader.declared) else "was not read"
@@ -34,11 +34,11 @@ class NoJobYetCheck(Check):
         yield Finding(
             code="controller.noJobYet",
             status=Effect.WAITS,
-            summary=("it has made no Job yet" if last is None else "it has no Job",),
+            summary=("it has created no Job yet" if last is None else "it has no Job",),
             clauses=tuple(clauses),
             said=next(iter(case.said(top.uid)), None),
             remedies=(
-                Remedy(kind="runNow", phrase=("make a Job from ", top.ref, " now"), commands=(command,)),
+                Remedy(kind="runNow", phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
             ),
         )
 

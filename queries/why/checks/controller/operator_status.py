@@ -37,7 +37,7 @@ class OperatorStatusCheck(Check):
             probe = failed_probe(case)
             yield _note((word.meaning,), *(probe[:1] if probe else ()))
         elif waiting := [(Ref.of(pod.subject),) for pod in case.job.pending]:
-            yield _note((word.meaning,), ("it goes on without a node for ", *few_of(waiting)))
+            yield _note((word.meaning,), ("it runs, although there is no node for ", *few_of(waiting)))
 
 
 def _first_ones_run(case: Case, order: Order | None) -> bool:

@@ -57,7 +57,7 @@ class PodsNotMadeCheck(Check):
             commands=(kubectl_on("describe", named, group=top.declared.kind.group),),
         )
         summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'does', 'do')} not exist",)
-        not_made = (f"{controller} has not made {lacks}",)
+        not_made = (f"{controller} has not created {lacks}",)
         if (
             said is not None
             and warned is not None
@@ -98,7 +98,7 @@ class PodsNotMadeCheck(Check):
 
 def _unexplained(case: Case, group: str) -> str:
     if group and not case.job.groups and not case.job.pods:
-        return f"it makes Pods only for a {group}, and the job has none, or that was not read"
+        return f"it creates Pods only for a {group}, and the job has none, or that was not read"
     return "ganger finds no cause in what it has read"
 
 
@@ -128,7 +128,7 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [
             waits,
-            ("Kueue has made no Workload for it, or that was not read",),
+            ("Kueue has created no Workload for it, or that was not read",),
             (f"save them with `{save}`",),
         ]
     return Finding(

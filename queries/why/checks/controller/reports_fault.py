@@ -30,7 +30,9 @@ class ReportsFaultCheck(Check):
                 return
         if (warning := current_warning(case, parts)) is not None and not case.once(enough_run):
             said, part = warning
-            yield _fault(part, (part.ref, f" has the warning {said.reason}, and no Pod was made since"), said)
+            yield _fault(
+                part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
+            )
 
 
 def _fault(part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:

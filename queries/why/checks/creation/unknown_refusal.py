@@ -17,7 +17,7 @@ class UnknownRefusal(CreationCheck):
 
     def run(self, case: Case) -> Iterator[Finding]:
         if refusal := self.refusal(case):
-            clause = ("its controller reports a failure, in words that ganger does not know",)
+            clause = ("its controller reports a failure that ganger does not recognize",)
             heed = Remedy(kind="readWarning", phrase=("remove the cause that the message names",))
             yield refused(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
         if to_create(case).unreadable:

@@ -36,7 +36,7 @@ class RefusedByWebhook(CreationCheck):
                 yield Finding(
                     code=refusal.code,
                     status=Effect.WAITS,
-                    summary=("its other Pods are not made yet",),
+                    summary=("its other Pods are not created yet",),
                     clauses=((FOLLOWERS,),),
                     results_from=(Stage.SCHEDULING,),
                 )

@@ -114,7 +114,7 @@ class GangQueueCheck(Check):
         return Finding(
             code=UNUSABLE,
             status=Effect.BLOCKS,
-            summary=(f"{self.reader.system} holds it",),
+            summary=(f"{self.reader.system} keeps it waiting",),
             clauses=(why,),
             remedies=(Remedy(kind="changeQueue", phrase=remedy, commands=commands),),
         )
@@ -139,7 +139,7 @@ class GangQueueCheck(Check):
             remedies = list(self.remedies(case, tree, gang, over))
             if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
                 others.sort(key=lambda pair: -pair[1])
-                clauses.append(("held by ", *few_of(_holder(*each, over.resource) for each in others)))
+                clauses.append(("used by ", *few_of(_holder(*each, over.resource) for each in others)))
                 lacking = over.used + over.asked - over.limit
                 remedies[:0] = self._without_abandoned(others, lacking)
                 if lacking <= sum(amount for each, amount in others if not each.is_abandoned):
@@ -148,7 +148,7 @@ class GangQueueCheck(Check):
             yield Finding(
                 code=OVER_LIMIT,
                 status=Effect.BLOCKS,
-                summary=(f"{self.reader.system} holds it",),
+                summary=(f"{self.reader.system} keeps it waiting",),
                 clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
                 remedies=tuple(remedies),
                 held_by_others=any(each.kind == "wait" for each in remedies),

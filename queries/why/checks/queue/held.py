@@ -53,7 +53,9 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     if _blames_quota(unit):
         return _over_quota(unit, system)
     if unit.reported.is_held_for_room:
-        found = _finding(unit, system, "notAdmitted", f"{name} found no room in the cluster", Effect.WAITS)
+        found = _finding(
+            unit, system, "notAdmitted", f"{name} found too little free capacity in the cluster", Effect.WAITS
+        )
         return replace(found, clauses=(*found.clauses, *borrowed_by_other_queues(case)))
     why = f"it goes on when {system.lets_go}" if _message(unit) else f"{name} has not said why"
     if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
@@ -116,7 +118,7 @@ def _finding(
     return Finding(
         code=f"queue.{cause}",
         status=status,
-        summary=(f"{system.system} holds it",),
+        summary=(f"{system.system} keeps it waiting",),
         clauses=((why,),),
         said=unit.reported.said,
     )

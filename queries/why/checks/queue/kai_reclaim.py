@@ -241,7 +241,7 @@ def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> F
     return Finding(
         code=NO_RECLAIM,
         status=Effect.BLOCKS,
-        summary=(f"KAI may not reclaim room for it {when}".strip(),),
+        summary=(f"KAI may not reclaim resources for it {when}".strip(),),
         clauses=tuple(clauses),
         remedies=tuple(remedies),
         held_by_others=True,
@@ -249,5 +249,5 @@ def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> F
 
 
 def _unknown(why: Phrase) -> Finding:
-    summary = ("cannot tell whether KAI will reclaim room for it",)
+    summary = ("cannot tell whether KAI will reclaim resources for it",)
     return Finding(code=NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))

@@ -65,12 +65,12 @@ class Deadlock(Check):
             status=Effect.BLOCKS,
             summary=("it is in a deadlock with ", *names),
             clauses=(
-                (f"it holds {held} {resource}, and needs room for {so_many(_lacks(job), 'more Pod')}",),
+                (f"it uses {held} {resource}, and needs room for {so_many(_lacks(job), 'more Pod')}",),
                 (
                     *names,
-                    f" {number_of(len(rivals), 'holds', 'hold')} {theirs} and cannot get all Pods either",
+                    f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either",
                 ),
-                ("no job ends, if its Pods wait for each other",),
+                ("no job can end if its Pods wait for each other",),
             ),
             remedies=(
                 _deletion(victims),

@@ -30,7 +30,7 @@ from ganger.queries.why.case.scheduling_unit import Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.placement_words import its_pods
 
-UNLOGGED = "the release of ganger that refused it did not log its holds"
+UNLOGGED = "the release of ganger that refused it did not log its reservations"
 
 _SAID = 2
 _MANY = 2**31
@@ -46,7 +46,7 @@ class KeptOff(Check):
             return
         clauses = [_clause(case, *each) for each in taken[:_SAID]]
         if len(taken) > _SAID:
-            clauses.append((f"room is held for {so_many(len(taken) - _SAID, 'more gang')}",))
+            clauses.append((f"nodes are also reserved for {so_many(len(taken) - _SAID, 'more gang')}",))
         is_cause = case.once(is_kept_off)
         if is_cause and (end := _end_of_holds(case)) is not None:
             clauses.append((f"it could start now if its deadline were {rfc3339(end)} or earlier",))
@@ -54,7 +54,7 @@ class KeptOff(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS if is_cause and not ends else Effect.WAITS,
-            summary=_kept_off(case) if is_cause else ("some room is for another gang",),
+            summary=_kept_off(case) if is_cause else ("some nodes are reserved for another gang",),
             clauses=tuple(clauses),
             objects=tuple(Ref("Node", "", node) for _, nodes in taken[:_SAID] for node in nodes[:_SAID]),
             held_by_others=True,
@@ -62,7 +62,7 @@ class KeptOff(Check):
 
 
 def _kept_off(case: Case) -> Phrase:
-    return its_pods(case, len(case.job.pending), "is kept off held nodes", "are kept off held nodes")
+    return its_pods(case, len(case.job.pending), "cannot use reserved nodes", "cannot use reserved nodes")
 
 
 def _end_of_holds(case: Case) -> int | None:
@@ -87,7 +87,7 @@ def _in_an_earlier_log(case: Case) -> Iterator[Finding]:
         yield Finding(
             code=KeptOff.codes[0],
             status=Effect.UNKNOWN,
-            summary=("there is free room, which may be held for another job",),
+            summary=("there is free capacity, but it may be reserved for another job",),
             clauses=((UNLOGGED,),),
         )
 
@@ -101,7 +101,7 @@ def _as_reported(case: Case) -> Iterator[Finding]:
             status=Effect.WAITS,
             summary=_kept_off(case),
             clauses=(
-                ("there is free room, but ganger schedule holds some for another job",),
+                ("there is free capacity, but ganger schedule has reserved some for another job",),
                 ("`ganger why` on its store names that job",),
             ),
             said=unit.reported.said,
@@ -162,11 +162,15 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
     if held.purpose is Purpose.LONG_WAIT:
         job = waiting_job(case, held.entity)
         verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - held.since_us)
-        return (f"{where} {verb} held for ", job, f", which has waited {waited}")
+        return (f"{where} {verb} reserved for ", job, f", which has waited {waited}")
     if held.entity in state.lost_replicas:
-        return (f"room on {where} is kept for the next Pod of ", Ref.of(held.entity), f", {until(held)}")
+        return (
+            f"capacity on {where} is reserved for the next Pod of ",
+            Ref.of(held.entity),
+            f", {until(held)}",
+        )
     (job,) = jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])
-    return (f"room on {where} is kept for {expected(held)} of ", job, f", {until(held)}")
+    return (f"capacity on {where} is reserved for {expected(held)} of ", job, f", {until(held)}")
 
 
 def expected(kept: Reservation) -> str:

@@ -136,13 +136,13 @@ class MissingResource(Check):
         labelled = [node for node in nodes if _tell_of(case.state.nodes.facts(node).labels, resource)]
         if not labelled:
             remedy = f"add a node with {resource}, or check the device plugin if one has devices"
-            clauses = none, "no label tells of such devices there"
+            clauses = none, "no label there indicates such devices"
             return _Lack(self.codes[3], clauses, advice("addNodes", remedy))
         return self._plugin_silent(case, resource, labelled, none)
 
     def _plugin_silent(self, case: Case, resource: str, nodes: Sequence[str], none: str) -> _Lack:
         """The labels of `nodes` tell of devices. A plugin that runs, or offers others, is not gone."""
-        tell, facts = f"the labels of {named(nodes)} tell of devices", case.state.nodes.facts
+        tell, facts = f"the labels of {named(nodes)} indicate devices", case.state.nodes.facts
         if others := _of_vendor(resource, (name for node in nodes for name in _devices_of(facts(node)))):
             remedy = f"request {named(others)}, or configure the device plugin to offer {resource}"
             clauses = none, f"the device plugin offers {named(others)} there"

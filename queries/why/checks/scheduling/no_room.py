@@ -53,7 +53,7 @@ class NoRoom(Check):
             code, status = "preemption", Effect.WAITS
             summary = its_pods(case, number, "waits for a preemption", "wait for a preemption")
             which = " of lower priority" if _are_lower(unit, victims) else ""
-            lower = f"there is room once {so_many(len(victims), 'Pod')}{which} made way"
+            lower = f"it fits after evicting {so_many(len(victims), 'Pod')}{which}"
             awaited = "its victims have not ended yet" if told.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
@@ -145,7 +145,7 @@ def _with_followers(unit: SchedulingUnit, found: Finding) -> Finding:
     return replace(
         found,
         summary=("its leader and the Pods that follow it do not fit",),
-        clauses=(*found.clauses, (f"this counts {followers} to be made once the leader has a node",)),
+        clauses=(*found.clauses, (f"this counts {followers} to be created once the leader has a node",)),
         held_by_others=could_fit or (None if has_places else False),
     )
 

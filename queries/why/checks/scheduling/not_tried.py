@@ -58,7 +58,7 @@ def _without_pods(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
     if needs_no_room(case):
         return
     if is_admitted(case):
-        why = "Kueue has admitted it, but no job was found that owns this Workload and would make its Pods"
+        why = "Kueue has admitted it, but no job was found that owns this Workload and would create its Pods"
     yield _finding(unit, "minimum", ("it has no Pods",), (why,))
 
 

@@ -55,7 +55,11 @@ class OwnRoom(Check):
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
             why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
             yield _finding(
-                "roomKept", "room is kept for it", (where,), *why, *_left(case, _in_the_way(case, own))
+                "roomKept",
+                "capacity is reserved for it",
+                (where,),
+                *why,
+                *_left(case, _in_the_way(case, own)),
             )
 
 
@@ -70,7 +74,7 @@ def _left(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
     if jobs := jobs_of(case, pods):
         yield (
             Listed(tuple(jobs)),
-            f" {number_of(len(jobs), 'is', 'are')} left on {named(compressed(sorted(left)))}",
+            f" still {number_of(len(jobs), 'runs', 'run')} on {named(compressed(sorted(left)))}",
         )
     if (end := latest_end(case.state, pods, case.now)) is not None:
         whose = number_of(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
@@ -79,13 +83,11 @@ def _left(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
 
 def _holds(case: Case, own: Reservation) -> Finding:
     left, needed = _in_the_way(case, own), so_many(len(own.nodes), "node")
-    since = [] if own.held_since_us is None else [(f"it has held nodes since {rfc3339(own.held_since_us)}",)]
+    since = [] if own.held_since_us is None else [(f"the reservation began at {rfc3339(own.held_since_us)}",)]
     if not left:
-        return _finding("holdsNodes", f"it holds {needed}", (named(compressed(own.nodes)),), *since)
+        return _finding("holdsNodes", f"it has reserved {needed}", (named(compressed(own.nodes)),), *since)
     ready = len(own.nodes) - len(left)
-    summary = (
-        f"it holds {ready} of the {needed} that it needs" if ready else f"it holds {needed}, still in use"
-    )
+    summary = f"it has reserved {needed}, " + (f"{ready} of them free" if ready else "still in use")
     return _finding("holdsNodes", summary, *_left(case, left), *since)
 
 
@@ -103,9 +105,9 @@ def _holds_later(case: Case) -> Iterator[Finding]:
         return
     found = why_no_hold(state, entity, case.now)
     if has_unlogged_holds(case) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
-        yield _finding("holdsLater", "cannot tell whether it holds nodes", (UNLOGGED,))
+        yield _finding("holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
     elif found is not None:
-        yield _finding("holdsLater", "it holds no nodes", *_why_not(case, entity, found))
+        yield _finding("holdsLater", "no nodes are reserved for it", *_why_not(case, entity, found))
 
 
 def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
@@ -118,7 +120,7 @@ def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
         if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
             yield ("it would not fit if the other jobs ended",)
         else:  # Pods are placed one by one and never moved, which can miss a placement
-            yield ("ganger would find no room for it even if the other jobs ended",)
+            yield ("ganger would find no placement for it even if the other jobs ended",)
             yield ("its Pods differ, so a placement may exist",)
     if found.until_us is not None:
         yield (f"ganger can reserve nodes for it from {rfc3339(found.until_us)} at the earliest",)

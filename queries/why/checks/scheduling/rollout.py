@@ -72,7 +72,7 @@ class Rollout(Check):
         members = 0 if group is None else case.state.members_of(group.key).created
         if group is not None and members < group.min_count <= limits.replicas and not job.missing:
             summary = "its rollout waits for a gang that the surge cannot fill"
-            why = f"the gang needs {group.min_count} new Pods, and the rollout makes only {members}"
+            why = f"the gang needs {group.min_count} new Pods, and the rollout creates only {members}"
             remedies = _remedies(stalled, group.min_count)
             if FreeRoom(case.state).places([new[0]] * group.min_count) >= group.min_count:
                 edits = stalled.resized(new=group.min_count, keeps_old=True)
@@ -121,7 +121,7 @@ def _what_old_pods_use(stalled: _Stalled) -> str:
         if one.unit is None or one.unit.standing is not Standing.REFUSED:
             return ""
         after = one.after([DeleteObject("Pod", pod.key) for pod in stalled.old])
-        return "room" if after and after.unit and after.unit.standing is Standing.FITS else ""
+        return "resources" if after and after.unit and after.unit.standing is Standing.FITS else ""
     from ganger.queries.why.checks.creation import quota_exceeded
 
     if not stalled.sets or not any(quota_exceeded.CHECK.run(case)):

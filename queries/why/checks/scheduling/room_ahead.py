@@ -138,7 +138,11 @@ def _if_admitted(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
     elif not opinion.refuses:
         yield _room_for_held(unit, system, opinion)
     elif victims := opinion.decision.attempt.victims:
-        then = f", but {system.system} evicts none for a gang that it holds" if system.schedules else ""
+        then = (
+            f", but {system.system} evicts none for a gang that it has not admitted"
+            if system.schedules
+            else ""
+        )
         found = _by_preemption(len(victims), then, status if then else Effect.CLEARED)
         yield replace(found, agrees=unit.dry_run.agrees or None)
     else:
@@ -179,7 +183,7 @@ def _by_preemption(victims: int, then: str, status: Effect) -> Finding:
         code="scheduling.roomByPreemption",
         status=status,
         summary=("there is room only after a preemption",),
-        clauses=((f"there would be room if {so_many(victims, 'Pod')} of lower priority made way{then}",),),
+        clauses=((f"it would fit after evicting {so_many(victims, 'Pod')} of lower priority{then}",),),
         held_by_others=True,
     )
 

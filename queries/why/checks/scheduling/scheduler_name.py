@@ -99,7 +99,7 @@ def _signs_of_life(case: Case, name: str) -> Iterator[Phrase]:
     if (unit := case.unit) and unit.group and (by := unit.reported.system) and name in by.schedulers:
         owners = case.trial().manifest_at(unit.group.manifest)["metadata"].get("ownerReferences") or ()
         if any(each.get("apiVersion") in _WITHOUT_OPERATOR for each in owners):
-            yield (f"{by.system} seems to have made the PodGroup of this job",)
+            yield (f"{by.system} seems to have created the PodGroup of this job",)
 
 
 def _installed(case: Case, name: str, found: Finding, signs: Sequence[Phrase]) -> Finding:

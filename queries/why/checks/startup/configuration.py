@@ -18,7 +18,7 @@ class MissingConfiguration(StartupCheck):
         if missing is None:
             if container is None:
                 return None
-            why = f"the kubelet cannot make the configuration of {container_named(container)}"
+            why = f"the kubelet cannot create the configuration of {container_named(container)}"
             change = "correct the env, the mounts or the securityContext of the container"
             if kubelet.would_run_as_root(container.message):
                 why = f"{container_named(container)} has runAsNonRoot, and its image may run as root"

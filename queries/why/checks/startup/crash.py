@@ -10,7 +10,7 @@ from ganger.queries.why.checks.pod_faults import PodFault, advice
 from ganger.queries.why.checks.started import is_sidecar_of
 from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
-_RESTARTED: Final = "it was restarted, and has not yet outlasted its last run"
+_RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
 
 
 class CrashAtStart(StartupCheck):

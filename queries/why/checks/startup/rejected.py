@@ -53,8 +53,8 @@ class RejectedByKubelet(StartupCheck):
             remedies = advice("fixTemplate", change)
         return PodFault(
             self.codes[0],
-            "did not get past the kubelet",
-            ((f"the kubelet gave {reason}", f": {meaning}" if meaning else ""),),
+            "got rejected by the kubelet",
+            ((f"the kubelet reported {reason}", f": {meaning}" if meaning else ""),),
             remedies,
             stuck.quote(reason, message),
             names_nodes=True,

@@ -51,13 +51,13 @@ class UnderWay(StartupCheck):
             said = kubelet.failed_startup_probe(events)
             return _waits("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
         if pull := kubelet.pull_under_way(events):
-            return _waits("startup.pulling", stuck, "the kubelet pulls an image", pull.since, pull)
+            return _waits("startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull)
         hooked = next((each for each in stuck.containers if each.has_hook), None)
         if hooked and (start := kubelet.last_start(events)):
             why = f"the postStart hook of {container_named(hooked)} has not ended"
             return _waits("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:
-            why = "the kubelet creates the containers, or pulls their images"
+            why = "the kubelet is creating the containers, or pulling their images"
             why += f"; {container_named(hooked)} also has a postStart hook" if hooked else ""
             return _waits("startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None))
         if _lacks_statuses(case, stuck):
@@ -66,7 +66,7 @@ class UnderWay(StartupCheck):
                 "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
             )
         bound = pod.created_us if pod.condition is None or is_list(case.state) else pod.condition.since
-        return _waits("startup.noWord", stuck, "there is no word from the kubelet", bound, None)
+        return _waits("startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None)
 
 
 def _waits(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None) -> PodFault:

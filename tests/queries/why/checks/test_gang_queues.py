@@ -75,7 +75,7 @@ FOUR = {GPU: "4"}
 HELD = {
     "capability": (
         volcano(volcano_queue("a", capability=FOUR)),
-        "Queue a may use 4 nvidia.com/gpu (spec.capability); 3 in use, it needs 2 more; held by PodGroup old",
+        "Queue a may use 4 nvidia.com/gpu (spec.capability); 3 in use, it needs 2 more; used by PodGroup old",
     ),
     "capability, once it is enqueued": (
         volcano(volcano_queue("a", capability=FOUR), phase="Inqueue"),

@@ -56,7 +56,7 @@ def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
     cluster = holding().submit(job("small", 1))
     told = ask(cluster, "Pod/small", level=3, budget=SearchBudget(200))
     assert told.findings[0].text == (
-        "it is kept off held nodes: n[0-1] are held for PodGroup big, which has waited 13h; "
+        "it cannot use reserved nodes: n[0-1] are reserved for PodGroup big, which has waited 13h; "
         "it could start now if its deadline were 2026-01-02T02:00:00Z or earlier"
     )
     assert list(texts(told)) == ["heldForAnother", "holdsLater"]
@@ -73,7 +73,7 @@ def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
         return Audience.tenant("default").sees(subject) and "big" not in subject
 
     told = ask(holding().submit(job("small", 1)), "Pod/small", level=3, sees=sees)
-    assert "held for a PodGroup in another namespace" in told.findings[0].text
+    assert "reserved for a PodGroup in another namespace" in told.findings[0].text
     assert "big" not in render_why(told, level=3).plain
 
 
@@ -81,11 +81,11 @@ def test_a_holder_is_told_what_is_left_by_the_figures_of_now(ask):
     cluster = holding()
     told = ask(cluster, "PodGroup/big", level=2)
     assert texts(told)["holdsNodes"] == (
-        "it holds 1 of the 2 nodes that it needs: Pod default/b is left on n1; "
-        "it has held nodes since 2026-01-01T01:00:00Z"
+        "it has reserved 2 nodes, 1 of them free: Pod default/b still runs on n1; "
+        "the reservation began at 2026-01-01T01:00:00Z"
     )
     assert "it needs 2 nodes with 8 nvidia.com/gpu free, 1 has that" in told.findings[0].text
-    assert told.note == "retried as soon as it can start; it holds 2 nodes"
+    assert told.note == "retried as soon as it can start; it has reserved 2 nodes"
 
 
 def test_the_holder_is_first_in_the_queue():
@@ -110,16 +110,19 @@ def test_kept_room_is_told_to_both_sides(ask):
     assert texts(ask(cluster, "PodGroup/g"))["roomKept"].endswith("on n1, until 2026-01-01T00:02:00Z")
     (headline, _) = ask(cluster, "Pod/other").findings
     assert headline.status == "waits"
-    assert "room on n1 is kept for a lost member of PodGroup g, until 2026-01-01T00:02:00Z" in headline.text
+    assert (
+        "capacity on n1 is reserved for a lost member of PodGroup g, until 2026-01-01T00:02:00Z"
+        in headline.text
+    )
 
 
 def test_the_service_for_which_room_is_kept_is_named(ask):
     cluster = observe(GpuCluster(*nodes(1)), "Deployment", {"replicas": 1}).submit(replica("old"))
     cluster.submit(job("other", 8), replica("new", gates=["a.b/c"])).end("old")
     said = "the next Pod of Deployment web, until 2026-01-01T00:02:00Z"
-    assert f"room on n0 is kept for {said}" in texts(ask(cluster, "Pod/other"))["heldForAnother"]
+    assert f"capacity on n0 is reserved for {said}" in texts(ask(cluster, "Pod/other"))["heldForAnother"]
     ((about, what, note),) = NewReservations().notes(cluster.state, cluster.now)
-    assert (about.name, what.reason, note) == ("new", "RoomKept", f"Keeping room on 1 node for {said}.")
+    assert (about.name, what.reason, note) == ("new", "RoomKept", f"Reserving capacity on 1 node for {said}.")
 
 
 def test_the_pod_that_a_service_has_yet_to_make_has_the_kept_room(sqlite_store):
@@ -148,7 +151,7 @@ def test_a_leader_says_what_its_followers_lack(ask):
     told = ask(cluster, "PodGroup/g", level=3, budget=SearchBudget(200))
     assert told.findings[0].clauses == (
         "0/1 racks fit: 1 Insufficient nvidia.com/gpu (best: r0, 22 free, 24 needed)",
-        "this counts 2 Pods to be made once the leader has a node",
+        "this counts 2 Pods to be created once the leader has a node",
     )
     assert (told.outlook, told.proof_by) == ("waiting", None)
     changes = {each.kind: each.change for each in told.would_help}
@@ -236,7 +239,7 @@ def test_under_ganger_schedule_the_jobs_are_named(sqlite_store):
         return texts(why(world.cluster, kind_named("Pod"), f"ns/{name}-0", budget=SearchBudget(20)))
 
     assert told("big")["holdsNodes"] == (
-        "it holds 1 of the 2 nodes that it needs: Job ns/old is left on a; "
-        "it has held nodes since 2026-01-01T00:00:00Z"
+        "it has reserved 2 nodes, 1 of them free: Job ns/old still runs on a; "
+        "the reservation began at 2026-01-01T00:00:00Z"
     )
-    assert "b is held for Job big, which has waited" in told("small")["heldForAnother"]
+    assert "b is reserved for Job big, which has waited" in told("small")["heldForAnother"]

@@ -93,7 +93,7 @@ def test_a_holder_is_pointed_out_if_none_of_its_pods_runs(phase):
     for each in objects:
         if each["kind"] == "Pod":
             each["status"] = {"phase": phase}
-    [holder] = [each for each in answer(objects, "Job/n04/train").findings[0].clauses if "old holds" in each]
+    [holder] = [each for each in answer(objects, "Job/n04/train").findings[0].clauses if "old uses" in each]
     assert holder.endswith("but none of its Pods runs") == (phase == "Pending")
 
 

@@ -89,14 +89,15 @@ def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment
 def test_a_holder_is_told_since_when_and_until_when(stored):
     cluster = stored(behind(waited_s=3000, activeDeadlineSeconds=7200))
     assert texts(ask(cluster, BIG))["holdsNodes"] == (
-        "it holds 1 of the 2 nodes that it needs: Pod default/a is left on n0; "
-        "the deadline of that job is 2026-01-01T02:00:00Z; it has held nodes since 2026-01-01T01:48:00Z"
+        "it has reserved 2 nodes, 1 of them free: Pod default/a still runs on n0; "
+        "the deadline of that job is 2026-01-01T02:00:00Z; the reservation began at 2026-01-01T01:48:00Z"
     )
 
 
 def test_a_gang_is_told_that_its_hold_would_take_too_long_and_when_that_changes(stored):
     said = (
-        "it holds no nodes: the jobs in its way are expected to run too long, compared with its wait of 10m"
+        "no nodes are reserved for it: the jobs in its way are expected to run too long, "
+        "compared with its wait of 10m"
     )
     assert texts(ask(stored(behind(waited_s=600)), BIG))["holdsLater"] == said
     assert texts(ask(stored(behind(waited_s=600, activeDeadlineSeconds=7200)), BIG))["holdsLater"] == (
@@ -130,7 +131,7 @@ def test_diff_and_the_story_tell_of_a_hold(stored):
     ]
     story = story_of(Excerpt(stored(memory), Ref.of(BIG)), types=[ev.NodesHeld.__name__])
     assert [each.text for each in story.items] == [
-        "holds 2 nodes: n0, n1; expected to have room at 2026-01-01T02:00:00Z"
+        "reserves 2 nodes: n0, n1; expected to be free at 2026-01-01T02:00:00Z"
     ]
 
 
@@ -140,8 +141,8 @@ def test_of_a_release_that_did_not_log_holds_why_cannot_tell(tmp_path):
         cluster = Cluster.open(store, "default", clock=VirtualClock(0))
         position = cluster.log.position_at(cluster.state_at(1).at + 76 * SECOND)
         big, late = (texts(ask(cluster, each, position=position)) for each in (BIG, "Pod/default/late"))
-    assert big["holdsLater"].startswith("cannot tell whether it holds nodes")
-    assert late["heldForAnother"].startswith("there is free room, which may be held for another job")
+    assert big["holdsLater"].startswith("cannot tell whether nodes are reserved for it")
+    assert late["heldForAnother"].startswith("there is free capacity, but it may be reserved for another job")
 
 
 def test_a_redacted_log_has_the_holds_without_names(stored, sqlite_store):

@@ -113,7 +113,7 @@ def strategies(told):
 def test_a_new_pod_waits_for_the_room_of_the_old_ones():
     told = answer(rollout(3), "Deployment/team/train", forks=40)
     assert answer(rollout(3), "Pod/team/new-0").findings[0].text == told.findings[0].text
-    assert told.findings[0].summary == "its rollout waits for the room of its own old Pods"
+    assert told.findings[0].summary == "its rollout waits for the resources of its own old Pods"
     assert told.job.wanted == 3
     assert [each.loses[0].pods for each in told.would_help if each.kind == "changeStrategy"] == [1, 3]
     assert strategies(told)[:2] == [

@@ -17,7 +17,7 @@ TOLD = {
     "aborted": ("controller.suspended", "vcctl job resume -N train -n default"),
     "deadline": ("startup.configMissing", "its deadline is over"),
     "healthy-lws-runs-unready": ("controller.note", "groups are not ready"),
-    "healthy-ray-autoscaled-up": ("scheduling.resources", "goes on without a node"),
+    "healthy-ray-autoscaled-up": ("scheduling.resources", "runs, although there is no node"),
     "job-failed-index": (None, "3 wanted"),
     "jobset-depends-on-unready": ("controller.podsNotMade", "probe of Pod tune-driver-0-0-hch2g"),
     "jobset-exclusive-too-large": ("scheduling.resources", "when its first one has a node"),

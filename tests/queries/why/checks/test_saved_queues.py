@@ -28,11 +28,11 @@ def words(told):
 CAUSES = {
     "jobset-depends-on-quota": ("JobSet/lab/tune", "it needs 16 nvidia.com/gpu", "from 8 to 16"),
     "kueue-admission-gated": (FIT, "admission-gated-by: example.com/budget", "has not removed it"),
-    "kueue-gated-head": ("Job/lab/next", "Job old holds 8", "wait for the end of Job old"),
+    "kueue-gated-head": ("Job/lab/next", "Job old uses 8", "wait for the end of Job old"),
     "kueue-elastic-scale-up": ("Job/lab/grow", "it needs 4 nvidia.com/gpu", "from 12 to 14"),
     "kueue-ray-sidecar": ("RayCluster/lab/serve", "it needs 2.5 cpu", "from 2 to 2.5 cpu"),
     "kueue-admitted-still-suspended": ("Job/lab/sweep", "Kueue has admitted it", "read the log"),
-    "kai-mig-counts": (FIT, "held by Job old (3 since", "from 4 to 5"),
+    "kai-mig-counts": (FIT, "used by Job old (3 since", "from 4 to 5"),
     "kai-queue-in-other-shard": ("Deployment/serve/decode", "has no label", "node-pool=h-pool on its Pods"),
     "missing-queue": (TRAIN, "Queue reserch does not exist", "create Queue reserch"),
     "share-used": (TRAIN, "Queue ads uses 32 nvidia.com/gpu with a share of 16", "add 2 nodes"),
@@ -104,7 +104,7 @@ def test_an_admission_check_is_quoted_and_its_next_answer_is_not_guessed():
 def test_volcano_counts_only_pods_with_its_own_gate(gate, counts):
     objects = saved("volcano-gated-holds-nothing")
     one(objects, "Pod", "old")["spec"]["schedulingGates"] = [{"name": gate}]
-    assert ("held by Job old" in words(answer(objects, FIT))) is counts
+    assert ("used by Job old" in words(answer(objects, FIT))) is counts
 
 
 def test_a_group_whose_pods_were_not_read_is_not_deleted():

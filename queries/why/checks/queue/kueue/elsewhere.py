@@ -45,7 +45,7 @@ class WorkloadElsewhereCheck(Check):
                 code="queue.sentElsewhere",
                 status=Effect.UNKNOWN,
                 summary=(f"MultiKueue has sent it to {cluster}: ask there",),
-                clauses=((f"its Pods are made in the cluster {cluster}, not in this one",),),
+                clauses=((f"its Pods are created in the cluster {cluster}, not in this one",),),
                 not_judged=("clusterName",),
             )
 

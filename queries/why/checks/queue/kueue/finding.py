@@ -8,7 +8,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 
 _SUMMARIES: Final = {
-    "admissionCheck": "an admission check of Kueue holds it",
+    "admissionCheck": "it waits for an admission check of Kueue",
     "backoff": "Kueue has evicted it, and tries again later",
     "behindAnother": "another job is ahead of it in Kueue",
     "borrowingBlocked": "Kueue keeps the idle quota for another job",

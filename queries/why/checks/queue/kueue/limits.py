@@ -9,6 +9,7 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import number_of
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
 from ganger.queries.why.case.case import Case
@@ -64,7 +65,8 @@ def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> 
         if each.pod_set == failed[0].pod_set:
             return
         if each.chosen:
-            yield (f"pod set {each.pod_set} takes flavor {each.flavor}, before {failed[0].pod_set}",)
+            first = f"pod set {each.pod_set} takes quota of flavor {each.flavor} first"
+            yield (f"{first}, then comes pod set {failed[0].pod_set}",)
 
 
 def _of_flavor(
@@ -142,13 +144,13 @@ def _holders(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) 
         amount = readable(
             pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
         )
-        yield (f"{len(rest)} more hold {amount}",)
+        yield (f"{len(rest)} more {number_of(len(rest), 'uses', 'use')} {amount}",)
 
 
 def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair) -> Phrase:
     held = holder.reservation
     assert held is not None
-    text = f" holds {readable(pair.resource, held.usage[pair])} since {rfc3339(held.since_us)}"
+    text = f" uses {readable(pair.resource, held.usage[pair])} (since {rfc3339(held.since_us)})"
     pods = [pod for pod in queued.pods_of(holder.key) if not pod.terminal]
     if holder.evicted:
         text += ", and is being evicted"

@@ -25,7 +25,7 @@ class QueueReservedCheck(Check):
                 clauses: list[Phrase] = [
                     (f"AdmissionCheck {name} is {state}",) for name, state in pending.items()
                 ]
-                clauses.append(("it holds its quota, and is admitted when all checks are Ready",))
+                clauses.append(("Kueue has reserved its quota, and admits it when all checks are Ready",))
                 yield kueue_finding(queued, "admissionCheck", clauses, status=Effect.WAITS)
         elif queued.admission.outcome in ("admitted", "preempts"):
             yield _passes(queued)

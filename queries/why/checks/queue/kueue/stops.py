@@ -61,7 +61,7 @@ def _no_priority_class(queued: QueuedWorkload, name: str) -> Finding:
     return kueue_finding(
         queued,
         "objectMissing",
-        [(f"WorkloadPriorityClass {name} does not exist, so Kueue makes no Workload",)],
+        [(f"WorkloadPriorityClass {name} does not exist, so Kueue creates no Workload",)],
         [with_priority_class(queued, *each) for each in classes[:2]]
         or [Remedy(kind="createObject", phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
     )
