@@ -22,6 +22,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod, PodStage, StoredObject
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, not_ready
 from ganger.domain.state.state import State
+from ganger.domain.volumes.facts import Json
 from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.claims import writes
 from ganger.live.scheduling.claims.needs import (
