@@ -73,7 +73,7 @@ def test_a_small_file_that_holds_gigabytes(
     assert "the line is longer than 64 MiB" in told or "more than 1,000 times larger than the file" in told
 
 
-@pytest.mark.sampled(every=4)
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("pack", "names", "text"),
     [
@@ -90,6 +90,7 @@ def test_what_only_looks_like_a_dump_is_refused_long_before_its_end(tmp_path, pa
     assert text in refusal(tmp_path, "why", "p", "-f", "bomb")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("command", "pieces", "text"),
     [

@@ -131,6 +131,7 @@ def test_a_dask_address_that_does_not_answer(ganger, trace, monkeypatch):
     )
 
 
+@pytest.mark.slow
 def test_dask_gives_the_same_answer_although_a_worker_is_killed(ganger, folder, monkeypatch):
     from distributed import Client
 

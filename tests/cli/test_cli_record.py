@@ -65,6 +65,7 @@ def test_it_serves_while_it_records(recorder: RecordProcess, server: ChangingApi
     assert recorder.stop() == 0
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("postgres")
 def test_it_outlasts_a_crash_of_postgresql(server: ChangingApiServer, folder: Path, ganger: Ganger) -> None:
     with closing(Postgres(fsync="off")) as postgres, postgres.database() as location:

@@ -111,7 +111,7 @@ def _grant_for(path: str, query: dict[str, str]) -> tuple[str, str, str]:
     return "watch" if "watch" in query else "list", "" if group == "api" else group, resource
 
 
-@pytest.mark.sampled(every=2)
+@pytest.mark.slow
 @pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
 def test_the_containers_record_and_answer(
     folder: Path, unprivileged: list[str], image: Path, tmp_path: Path

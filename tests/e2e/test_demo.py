@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from support.suite.rounds import IN_CI
+import pytest
 
 ROOT = Path(__file__).parents[2]
 
@@ -30,6 +30,7 @@ def ganger(folder: Path, store: str, *arguments: str) -> str:
     return run(folder, "-c", "from ganger.cli.main import main; main()", "--store", store, *arguments).stdout
 
 
+@pytest.mark.slow
 def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     done = run(tmp_path, "-m", "examples.demo")
     assert "230 started of 230" in done.stdout
@@ -48,9 +49,8 @@ def test_the_demo_holds_and_its_log_can_be_passed_on(tmp_path: Path) -> None:
     (opens_at,) = re.findall(r"open http://\S+/ui\?at=(\d+)", done.stdout)
     assert "kalos-" in ganger(tmp_path, "demo.db", "queue", "--at", opens_at)
 
-    if IN_CI:  # it takes half a minute, and other tests pass on small logs
-        assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
-        _pass_on(tmp_path)
+    assert ganger(tmp_path, "demo.db", "replay").splitlines()[-1].startswith("same: ")
+    _pass_on(tmp_path)
 
 
 def _pass_on(tmp_path: Path) -> None:

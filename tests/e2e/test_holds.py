@@ -26,6 +26,7 @@ def test_a_killed_server_loses_nothing(harness: Harness) -> None:
     assert harness.figures.broken == []
 
 
+@pytest.mark.slow
 def test_others_go_on_while_the_leader_is_paused(harness: Harness, postgres_url: str) -> None:
     store = f"{postgres_url}&options=-c%20idle_in_transaction_session_timeout%3D1s"
     with (
@@ -50,6 +51,7 @@ def test_an_outage_of_postgresql_passes(harness: Harness, postgres_url: str, out
     assert harness.figures.broken == []
 
 
+@pytest.mark.slow
 def test_bad_requests_harm_nobody_else(harness: Harness) -> None:
     acknowledged = Acknowledged()
     with harness.serving("ganger.db") as server, writing(server, acknowledged, harness.random):
@@ -58,6 +60,7 @@ def test_bad_requests_harm_nobody_else(harness: Harness) -> None:
     assert harness.figures.broken == acknowledged.defects == []
 
 
+@pytest.mark.slow
 def test_probes_are_answered_beside_expensive_questions(harness: Harness) -> None:
     starve.run(harness, pods=500, questions=20)
     assert harness.figures.broken == []

@@ -116,6 +116,7 @@ def test_what_is_applied_is_bound_changed_and_gone(kubectl: Kubectl) -> None:
     assert kubectl("get pods") == "No resources found in default namespace."
 
 
+@pytest.mark.slow
 def test_commands_that_patch(kubectl: Kubectl) -> None:
     kubectl.write("m.yaml", node("m1"), pod("q"))
     kubectl("create -f m.yaml")
@@ -174,6 +175,7 @@ def test_commands_that_speak_protobuf(kubectl: Kubectl) -> None:
     assert kubectl("get pods --namespace=lab") == "No resources found in lab namespace."
 
 
+@pytest.mark.slow
 def test_volumes_and_devices(tmp_path: Path) -> None:
     with serving(tmp_path) as server:
         kubectl = Kubectl(tmp_path, server)

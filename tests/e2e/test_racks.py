@@ -15,6 +15,7 @@ def told(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
     return walk(page, tmp_path_factory.mktemp("racks"), "racks", "traces")
 
 
+@pytest.mark.slow
 def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
     noes = [each.command for each in told if each.code != 0]
     assert noes == ["ganger why compositepodgroup/wide --level 2", "ganger why podgroup/wide-0-workers"]

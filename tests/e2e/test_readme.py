@@ -60,6 +60,7 @@ def test_the_audit_has_the_attempts(tmp_path: Path) -> None:
     assert max(map(len, history)) < 500
 
 
+@pytest.mark.slow
 def test_the_state_machine_passes(tmp_path: Path) -> None:
     """The environment of the tests stands in for the one that the first line installs."""
     _, test = STATEFUL.splitlines()

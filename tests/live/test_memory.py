@@ -50,6 +50,7 @@ def _pod() -> str:
     return json.dumps(pod)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not Path("/proc/self/status").exists(), reason="the peak is read from Linux's /proc")
 def test_twenty_thousand_pods_are_read_in_little_memory(server: ScriptedApiServer, tmp_path: Path) -> None:
     pod = _pod()

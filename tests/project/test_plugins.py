@@ -1,6 +1,6 @@
 """CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
 
-CI also runs every case of a test that is marked `sampled`. A test that starts a process needs a marker.
+CI also runs `slow` tests, and all cases of `sampled` tests. A test that starts a process needs a marker.
 """
 
 import os
@@ -29,6 +29,9 @@ def test_few(number): ...
 
 @pytest.mark.parametrize("number", range(2))
 def test_all(number): ...
+
+@pytest.mark.slow
+def test_long(): ...
 """
 STARTING = """
 import pytest
@@ -71,7 +74,11 @@ def test_what_may_be_skipped(ci: str, skipped: str, expected: int, tmp_path: Pat
 
 @pytest.mark.parametrize(
     ("ci", "words", "expected"),
-    [("true", (), "8 passed in"), ("", (), "4 passed, 4 deselected"), ("", ("-k", "few"), "6 passed")],
+    [
+        ("true", (), "9 passed in"),
+        ("", (), "4 passed, 5 deselected"),
+        ("", ("-k", "few or long"), "7 passed"),
+    ],
 )
 def test_only_a_plain_run_outside_ci_is_sampled(
     ci: str, words: tuple[str, ...], expected: str, tmp_path: Path

@@ -163,10 +163,12 @@ def test_the_wheel_answers(installed: Path, project: Path) -> None:
     _check_answer(installed, project)
 
 
+@pytest.mark.slow
 def test_what_pip_installs_from_git_answers(repository: Path, project: Path) -> None:
     _check_answer(_install(project / "environment", f"git+{repository.as_uri()}"), project)
 
 
+@pytest.mark.slow
 def test_an_editable_install_answers(clone: Path, project: Path) -> None:
     _check_answer(_install(project / "environment", "--editable", str(clone)), project)
 
@@ -192,6 +194,7 @@ def test_a_project_keeps_its_own_packages(installed: Path, project: Path) -> Non
     assert _run(installed, project, "-c", imports).splitlines() == ["the project"] * len(FOLDERS)
 
 
+@pytest.mark.slow
 def test_every_example_of_the_testing_page_passes(installed: Path, project: Path) -> None:
     for number, example in enumerate(EXAMPLES):
         (project / f"test_{number}.py").write_text(example)

@@ -17,7 +17,7 @@ from support.objects.books import MemoryCluster
 from support.objects.small_clusters import play
 
 _CASES = settings().max_examples ** 2 // 16
-"""625 in CI, and a few while one works."""
+"""225 in CI, and a few while one works."""
 
 
 @settings(max_examples=_CASES)

@@ -103,6 +103,7 @@ def test_a_page_turns_within_a_second_of_the_commit(page: Page, cluster: Cluster
     assert any(seconds_until_shown(f"newcomer-{number}") < 1 for number in range(10))
 
 
+@pytest.mark.slow
 def test_a_gang_which_waits_again_gets_its_slow_parts(page: Page, cluster: Cluster) -> None:
     cluster.apply([node("n2", cpu="1")])
     _open(page, cluster, GANG)
@@ -139,6 +140,7 @@ def test_a_burst_causes_few_updates_and_a_row_keeps_focus(page: Page, cluster: C
     assert sum(map(_is_answer, requests)) < len(names) / 3
 
 
+@pytest.mark.slow
 def test_the_first_page_follows_the_cluster_and_keeps_its_filter(page: Page, cluster: Cluster) -> None:
     cluster.apply([pod("other", cpu="9", namespace="theirs")])
     _open(page, cluster, "?namespace=default")
@@ -158,6 +160,7 @@ def test_a_hidden_tab_closes_its_stream_and_catches_up(page: Page) -> None:
     expect(page.locator("main")).to_contain_text("meanwhile")
 
 
+@pytest.mark.slow
 def test_a_page_reconnects_even_to_a_shorter_log(page: Page, tmp_path: Path) -> None:
     with serving(tmp_path, "--no-worker") as first:
         first.post("/api/v1/nodes", node("a"), node("b"))
@@ -170,6 +173,7 @@ def test_a_page_reconnects_even_to_a_shorter_log(page: Page, tmp_path: Path) -> 
         expect(page.locator("tbody td:first-child")).to_have_text(["restarted"])
 
 
+@pytest.mark.slow
 def test_a_page_is_not_live_during_a_gap_of_its_record(page: Page, folder: Path) -> None:
     with closing(open_store(str(folder / "ganger.db"), create=False)) as store:
         record = Cluster.open(store, uuid4().hex, clock=SystemClock())

@@ -123,6 +123,7 @@ def test_a_past_moment_is_kept_from_page_to_page(api: Api) -> None:
     assert all("position 12," in page.text for page in pages.values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("at", sample(["", "?at=12", "?at=-1s"], every=3))
 def test_nothing_on_a_page_leads_to_another_cluster(api: Api, at: str) -> None:
     root = _incident(api, "part-too-big")
@@ -238,6 +239,7 @@ def test_a_page_shows_all_that_why_says(api: Api, name: str, level: int) -> None
     _show_all(api, f"/clusters/{name}", level)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", rounds([3], ci=[1, 2, 3]))
 def test_a_page_shows_obstacles_and_whom_a_preemption_could_have_chosen(api: Api, level: int) -> None:
     tainted = [{"key": "dedicated", "value": "search", "effect": "NoSchedule"}]

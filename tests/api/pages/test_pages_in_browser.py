@@ -104,6 +104,7 @@ def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Scr
     assert wrong == {}
 
 
+@pytest.mark.slow
 def test_every_kind_of_page_is_whole_without_scripts_at_twice_the_size(chromium: Browser, url: str) -> None:
     size = {"width": 721, "height": 450}  # a desk at 200 %, just too wide for the layout of a phone
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
@@ -150,6 +151,7 @@ def test_commands_show_without_scripts(chromium: Browser, url: str) -> None:
         assert not page.locator(".commands button").first.is_visible()
 
 
+@pytest.mark.slow
 def test_signing_in_and_out(chromium: Browser, tmp_path: Path) -> None:
     tokens = write_tokens(tmp_path, ada={"namespaces": ["a"]})
     with serving(tmp_path, "--auth", str(tokens)) as server, chromium.new_context() as context:

@@ -75,6 +75,7 @@ def test_a_drag_reads_out_the_moment_and_goes_there(page: Page) -> None:
     assert _minutes(page, "at", "from", "to") == (10, 0, 99)
 
 
+@pytest.mark.slow
 def test_escape_cancels_a_drag(page: Page) -> None:
     _drag(page, 50, 10)
     page.keyboard.press("Escape")
@@ -95,6 +96,7 @@ def test_keys_move_the_moment_and_the_chart_is_one_tab_stop(page: Page) -> None:
     expect(page.locator("#chart-later")).to_be_focused()
 
 
+@pytest.mark.slow
 def test_keys_zoom_and_move_the_window(page: Page) -> None:
     page.get_by_role("slider").focus()
     for key, window in (("+", (25, 75)), ("]", (50, 100)), ("-", (25, 124)), ("[", (0, 99))):
@@ -106,6 +108,7 @@ def test_keys_zoom_and_move_the_window(page: Page) -> None:
     assert "from" not in page.url
 
 
+@pytest.mark.slow
 def test_a_drag_with_shift_zooms(page: Page) -> None:
     page.keyboard.down("Shift")
     _drag(page, 70, 20)
@@ -114,6 +117,7 @@ def test_a_drag_with_shift_zooms(page: Page) -> None:
     assert _minutes(page, "at", "from", "to") == (50, 20, 70)
 
 
+@pytest.mark.slow
 def test_the_wheel_with_control_zooms_around_the_pointer(page: Page) -> None:
     page.mouse.move(*_point(page, 80))
     page.keyboard.down("Control")
@@ -122,6 +126,7 @@ def test_the_wheel_with_control_zooms_around_the_pointer(page: Page) -> None:
     assert _minutes(page, "at", "from", "to") == (50, 40, 90)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("down", "up", "expected"),
     [
@@ -140,6 +145,7 @@ def test_touch(page: Page, down: Sequence[float], up: Sequence[float], expected:
     assert _minutes(page, "at", "from", "to") == expected
 
 
+@pytest.mark.slow
 def test_the_slider_of_a_gang_begins_when_it_was_created(page: Page) -> None:
     page.goto("/ui/namespaces/research/podgroups/llama-pretrain")
     with _next_page(page):
@@ -150,6 +156,7 @@ def test_the_slider_of_a_gang_begins_when_it_was_created(page: Page) -> None:
     expect(page.get_by_role("link", name="next attempt")).to_be_focused()
 
 
+@pytest.mark.slow
 def test_without_scripts_links_move_and_zoom(chromium: Browser, url: str) -> None:
     with chromium.new_context(java_script_enabled=False, base_url=url) as context:
         page = context.new_page()

@@ -153,12 +153,14 @@ def test_no_route_names_the_other_tenant(api: Api) -> None:
     assert filtered >= set("attempts diff events history log map queue timeline whatif why".split())
 
 
+@pytest.mark.slow
 def test_no_page_names_the_other_tenant(api: Api) -> None:
     filtered = {each.rpartition("/")[2] for each in _filtered_pages(api, simulate(api)[1])}
     pages = "ui decisions find report pods podgroups n1 tree train urgent victim web whatif"
     assert filtered >= set(pages.split())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("system", rounds(["kueue"], ci=["coscheduling", "kueue", "volcano"]))
 def test_no_answer_about_an_observed_cluster_names_it(api: Api, tmp_path: Path, system: str) -> None:
     observe(api, tmp_path, system)
@@ -259,6 +261,7 @@ def test_why_names_no_attachment(api: Api) -> None:
         assert "2 of its VolumeAttachments" in _checked(api, secrets_of(api), "GET", url).text
 
 
+@pytest.mark.slow
 def test_no_answer_has_the_resources_and_keys_which_the_other_tenant_invents(api: Api) -> None:
     every = {"labelSelector": {}, "namespaceSelector": {}}
     terms = [{**every, "topologyKey": key} for key in ("zzcorp.example/zzkey", HOST)]
@@ -272,6 +275,7 @@ def test_no_answer_has_the_resources_and_keys_which_the_other_tenant_invents(api
     assert "/ui" in _filtered_pages(api, api.served.cluster.position)
 
 
+@pytest.mark.slow
 def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Store) -> None:
     record = Advising(sqlite_store, node("n1"), pod("zzholder", cpu="6", node="n1", namespace=THEIRS))
     record.see(refused(pod("a", cpu="4", priority=9)), refused(pod("zzsmall", namespace=THEIRS)))
@@ -290,6 +294,7 @@ def test_no_advice_and_no_unreadable_object_names_it(api: Api, sqlite_store: Sto
     assert "/ui/decisions" in _filtered_pages(api, record.cluster.position)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", sample(["-zza zzb\n<zzc>", "zza/zzb"], every=2))
 def test_names_which_kubernetes_does_not_check_break_no_answer(api: Api, text: str) -> None:
     holder = pod("zzholder", cpu="6", node="n1", namespace=THEIRS)
@@ -497,6 +502,7 @@ def _owned(manifest: Manifest, names: Iterable[str]) -> Manifest:
     return volumes.with_metadata(manifest, ownerReferences=owners)
 
 
+@pytest.mark.slow
 def test_names_stay_hidden_when_a_namespace_has_too_many_words(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -307,12 +307,14 @@ def project(package: Path, tmp_path_factory: pytest.TempPathFactory) -> Project:
     return project
 
 
+@pytest.mark.slow
 def test_the_tests_of_the_page_pass(package: Path, tmp_path: Path) -> None:
     (tmp_path / "test_team_nodes.py").write_text(TEST)
     told = Project(tmp_path, package).python("-m", "pytest", "-q", "-p", "no:cacheprovider", "--rootdir", ".")
     assert f"{TEST.count('def test_')} passed" in told.stdout
 
 
+@pytest.mark.slow
 def test_it_decides_explains_and_replays(project: Project) -> None:
     told = project.ganger("why podgroup/job", code=1).stdout
     assert "its team is not set, nodes are reserved for red" in told
@@ -322,6 +324,7 @@ def test_it_decides_explains_and_replays(project: Project) -> None:
     assert "1 attempt decided again" in project.ganger("replay").stdout
 
 
+@pytest.mark.slow
 def test_a_log_is_read_without_it(project: Project) -> None:
     assert "job-0" in project.ganger("get pods", installed=False).stdout
     told = project.ganger("why podgroup/job", installed=False, code=1).stdout
@@ -329,12 +332,13 @@ def test_a_log_is_read_without_it(project: Project) -> None:
     assert "Would help   not known: the configuration enables plugin TeamNodes" in told
 
 
-@pytest.mark.sampled(every=3)
+@pytest.mark.slow
 @pytest.mark.parametrize("line", ["replay", "why podgroup/job --level 2", "run"])
 def test_nothing_is_decided_without_it(project: Project, line: str) -> None:
     assert project.ganger(line, installed=False, code=2).stderr.endswith(f"{MISSING}\n")
 
 
+@pytest.mark.slow
 def test_its_log_cannot_be_redacted(project: Project) -> None:
     told = project.ganger("log export --redact redacted.jsonl", code=2).stderr
     assert "the configuration at position 1 enables TeamNodes, which cannot read pseudonyms" in told

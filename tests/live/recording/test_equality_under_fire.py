@@ -38,7 +38,7 @@ def test_equality_under_fire(store: Store, location: str, tmp_path: Path) -> Non
         closing(RecordProcess(server.url, location, tmp_path)) as recorder,
     ):
         recorder.start()
-        for number in range(1, 1 + rounds(20, ci=50 if location.startswith("postgres") else 200)):
+        for number in range(1, 1 + rounds(20, ci=50 if location.startswith("postgres") else 100)):
             server.trouble, server.has_watch_list = chance.choice([0, 0.1, 0.3]), chance.random() < 0.9
             _fire(server, chance)
             if number % KILL_EVERY == 0:

@@ -147,6 +147,7 @@ def test_repeats_in_both_apis(live: Live) -> None:
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_the_cluster_shows_an_hour_and_a_pod_all(live: Live) -> None:
     _retried(live, 2 * 3600 + 1800)
     whole = events_about(live.cluster, "default/a")

@@ -159,6 +159,7 @@ projection.projection_of(Cluster.open(store, "default", clock=VirtualClock(0)))
 """
 
 
+@pytest.mark.slow
 def test_a_build_that_is_killed_goes_on_from_its_checkpoint(location, store, batches):
     log = filled(store, batches)
     assert subprocess.run([*python(), "-c", KILLED, location], check=False).returncode == -signal.SIGKILL

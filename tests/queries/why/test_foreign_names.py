@@ -141,6 +141,7 @@ def ours_in(objects):
     return [(kinds[kind], f"default/{name}") for kind, name in named if name in ("train", "train-0")]
 
 
+@pytest.mark.slow
 @given(contests(), st.sampled_from((1, 40)))
 def test_in_a_simulated_cluster(steps, seconds):
     """After one second victims are still there, and after 40 they have gone."""

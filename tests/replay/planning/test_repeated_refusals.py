@@ -3,6 +3,7 @@
 from itertools import count
 from random import Random
 
+import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
@@ -80,6 +81,7 @@ def plain_job(random, name):
     return leaf(name, random.randint(1, len(cpus)), cpus, pods=spec, **rank, **where)
 
 
+@pytest.mark.slow
 @settings(max_examples=rounds(3, ci=6), phases=[Phase.generate])  # a smaller seed is no simpler
 @given(st.integers(0, 2**32), st.sampled_from([Limits(3), Limits(events=4), Limits()]))
 def test_skipping_changes_no_event_but_the_attempts(seed, limits):

@@ -47,6 +47,7 @@ def test_the_engine_has_the_waits_of_the_model(tmp_path, seed):
     assert ran.attempts <= 2 * ran.jobs
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("policy", POLICIES)
 def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_path, sqlite_store, policy):
     trace, clock = made_up_trace(tmp_path / "trace", jobs=100, nodes=4), VirtualClock(0)

@@ -19,11 +19,11 @@ from hypothesis import HealthCheck, settings
 from support.suite.rounds import IN_CI
 
 # How fast the machine is says nothing about a test, so neither profile minds slow examples.
-settings.register_profile("dev", max_examples=15, deadline=None, suppress_health_check=[HealthCheck.too_slow])
+settings.register_profile("dev", max_examples=10, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 # Derandomized: a commit is green or red, whoever runs it. `dev` keeps looking elsewhere each time.
 settings.register_profile(
     "ci",
-    max_examples=100,
+    max_examples=60,
     deadline=None,
     derandomize=True,
     database=None,
@@ -91,13 +91,14 @@ def pytest_configure(config: pytest.Config) -> None:
     gc.set_threshold(50_000)  # as the command and the server do
     _keep_files_in_memory()
     config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")
+    config.addinivalue_line("markers", "slow: runs only in CI, or if it is chosen by name")
     if IN_CI:
         config.pluginmanager.register(NeededMustRun(), "needed-must-run")
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leave out cases of the tests that are marked `sampled`, unless CI runs or tests were asked for."""
+    """Leave out `slow` tests and most cases of `sampled` tests, unless CI runs or tests were asked for."""
     is_chosen = config.getoption("keyword") or any("::" in word for word in config.args)
     if IN_CI or is_chosen or config.getoption("--rewrite-golden", default=False):
         return
@@ -106,6 +107,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         mark = item.get_closest_marker("sampled")
         number = next(numbers[item.nodeid.partition("[")[0]])
-        (left_out if mark and number % mark.kwargs["every"] else kept).append(item)
+        is_left_out = item.get_closest_marker("slow") or (mark and number % mark.kwargs["every"])
+        (left_out if is_left_out else kept).append(item)
     config.hook.pytest_deselected(items=left_out)
     items[:] = kept

@@ -95,6 +95,7 @@ def test_the_devices_of_a_lost_member_are_kept():
     assert cluster.run(30).node_of("other") == "n1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("whole", "hold_after"), [(8, "1m"), (None, "1m"), (8, "never")])
 def test_a_gang_holds_whole_nodes_against_a_stream_of_small_claims(whole, hold_after):
     cluster = GpuCluster(CLASS, *with_devices(2), holdAfter=hold_after)

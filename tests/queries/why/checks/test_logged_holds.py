@@ -52,6 +52,7 @@ def behind(*, waited_s, **spec):
     return cluster.submit(job("big", 8, 2)).run(waited_s)
 
 
+@pytest.mark.slow
 def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment(stored):
     memory = GpuCluster(*nodes(5), holdAfter="20s", holdForLostMember="15s", holdFactor=2)
     memory.submit(job("g", 8, 3), job("a", 5, runs=75), job("b", 5, runs=95), job("never", 9))
