@@ -10,7 +10,6 @@ from ganger.domain.findings.finding import Effect, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
-from ganger.live.foreign.gang_members import is_ours
 from ganger.live.read_kinds.event_reasons import is_eviction
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 
@@ -180,7 +179,7 @@ def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
     first: dict[ShownQuote, str] = {}
     for quote, agrees, status in said:
         if not any(quote.message in each.message for each in first):
-            is_own = agrees and is_ours(quote.by, ())  # that ganger agrees with itself tells nothing
+            is_own = agrees and quote.by == "ganger"  # that ganger agrees with itself tells nothing
             first[quote] = "" if is_own else _opinion(agrees, status)
     return first
 
