@@ -7,7 +7,7 @@ from ganger.domain.explaining.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.taints import PREFER_NO_SCHEDULE
+from ganger.domain.kube.taints import NOT_READY_TAINTS, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
@@ -126,7 +126,7 @@ def _node(state: State, key: str, _: int) -> _Cells:
 def _node_state(facts: NodeFacts) -> str:
     """The gravest reason for which the node refuses Pods, or `open`."""
     refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
-    if refusing & {"node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"}:
+    if refusing.intersection(NOT_READY_TAINTS):
         return "NotReady"
     if facts.unschedulable:
         return "cordoned"

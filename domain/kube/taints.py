@@ -9,6 +9,8 @@ import msgspec
 NO_SCHEDULE = "NoSchedule"
 NO_EXECUTE = "NoExecute"
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
+NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+"""The keys of the taints of a node whose condition Ready is False or Unknown."""
 
 COMPARISONS = ("Gt", "Lt")
 """The operators of tolerations that compare numbers. Source: Kubernetes 1.35, KEP-5471."""

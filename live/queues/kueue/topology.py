@@ -11,7 +11,7 @@ from typing import Final
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY_TAINTS, tolerated
 from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.quota.answers import TopologyQuestion
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
@@ -19,7 +19,6 @@ from ganger.domain.state.state import State
 from ganger.live.queues.kueue.reading import kueue_reading
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
-_NOT_READY: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 
 _Freed = dict[str, Counter[str]]
 """What nodes have free beyond what the State says, by node and resource. It can be negative."""
@@ -103,7 +102,9 @@ class TopologyRoom:
 
     def _nodes_of(self, flavor: ResourceFlavor, levels: tuple[str, ...]) -> Iterator[NodeFacts]:
         for node in map(self._state.nodes.facts, self._state.nodes.names()):
-            is_ready = not node.unschedulable and not any(each.key in _NOT_READY for each in node.taints)
+            is_ready = not node.unschedulable and not any(
+                each.key in NOT_READY_TAINTS for each in node.taints
+            )
             is_labelled = flavor.node_labels.items() <= node.labels.items()
             if is_ready and is_labelled and all(each in node.labels for each in levels):
                 yield node

@@ -7,6 +7,7 @@ from typing import Any, Final
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.taints import NOT_READY_TAINTS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.per_state import once_per_state
@@ -14,7 +15,6 @@ from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 
-_NOT_READY: Final = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 _PROVIDES: Final = re.compile(r"driver|plugin|toolkit")
 
 
@@ -25,7 +25,7 @@ def is_ready(case: Case, node: str) -> bool:
     for condition in _conditions(case, node):
         if condition.get("type") == "Ready":
             return bool(condition.get("status") == "True")
-    return not any(taint.key in _NOT_READY for taint in case.state.nodes.facts(node).taints)
+    return not any(taint.key in NOT_READY_TAINTS for taint in case.state.nodes.facts(node).taints)
 
 
 def fault_of(case: Case, node: str) -> tuple[str, Quoted] | None:
