@@ -260,5 +260,5 @@ def room_on(nodes: Sequence[str], waiting: int) -> str:
 
 def _compared(advice: ev.Advised) -> str:
     if advice.not_judged:
-        return f" (not modelled: {', '.join(advice.not_judged)})"
+        return f" (not checked: {', '.join(advice.not_judged)})"
     return " (its scheduler decided otherwise)" if advice.agreement == ev.DIFFERS else ""

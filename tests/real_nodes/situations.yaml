@@ -57,7 +57,7 @@ pull-hangs:
   - guest: true
     job: {container: {image: "127.0.0.1:5002/trainer:v9"}}
     until: [Event Pulling, ContainerCreating]
-    says: [pulls an image]
+    says: [is pulling an image]
 
 configmap-of-variables:
   - job: {container: {envFrom: [{configMapRef: {name: hparams}}]}}
@@ -199,6 +199,6 @@ network-plugin-missing:
     exit: 0
 kubelet-stops:
   - node: kill -STOP $KUBELET
-  - {job: {}, until: [Pod bound Pending], says: [no word from the kubelet]}
+  - {job: {}, until: [Pod bound Pending], says: [the kubelet has reported nothing yet]}
   - {until: [Node .*NodeStatusUnknown], says: [not ready, $NODE]}
   - {node: kill -CONT $KUBELET, until: [Pod bound Running, Node .*KubeletReady], says: [has started], exit: 0}

@@ -32,7 +32,7 @@ def number_of_claims(spec: Mapping[str, Any]) -> int:
 class PlannedClaims:
     """The claims of each Pod with the valid `spec` in `namespace`.
 
-    `left_out` has the ephemeral volumes that may be affected, by name, each with a clause that says why.
+    `left_out` has the ephemeral volumes that cannot be judged, by name, each with a clause that says why.
     """
 
     def __init__(self, trial: Trial, namespace: str, spec: Mapping[str, Any]) -> None:

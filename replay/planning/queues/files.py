@@ -81,7 +81,7 @@ class _QueueFile:
                 for index, flavor in enumerate(group.each("flavors")):
                     if (name := flavor.text("name")) not in known:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
-                        rule = "neither this file nor the recorded cluster has such a ResourceFlavor"
+                        rule = "neither this file nor the store or trace has such a ResourceFlavor"
                         raise self.refusal(document, str(faults.not_found(field, name, rule)))
 
     def check_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:

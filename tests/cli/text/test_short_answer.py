@@ -76,6 +76,20 @@ def test_the_causes_come_first_then_one_quote_then_three_remedies():
     ]
 
 
+@pytest.mark.parametrize(
+    ("name", "agrees", "said_by"),
+    [
+        ("other", True, "other; ganger agrees"),
+        ("ganger", True, "ganger"),
+        ("ganger", False, "ganger; ganger disagrees"),
+    ],
+)
+def test_ganger_does_not_agree_with_itself(name, agrees, said_by):
+    scheduler = SchedulerVerdict(name=name, reason="", message="no nodes", since="")
+    told = lines(finding(Effect.BLOCKS, "it does not fit"), scheduler=scheduler, agrees=agrees)
+    assert f"  Said by      {said_by}" in told
+
+
 def test_no_level_has_a_message_twice():
     scheduler = SchedulerVerdict(name="other", reason="", message=SAID.message, since="")
     assert "\n".join(lines(QUOTA, scheduler=scheduler, level=2)).count(SAID.message) == 1

@@ -83,7 +83,7 @@ TOPOLOGY = {"topology": [{"key": "rack"}]}
         pytest.param(
             [group("g", 1), *members(1), *[pod("x", group="g", affinity=ANTI_AFFINITY)]],
             None,
-            id="rules between Pods gate nobody",
+            id="rules between Pods are no gate",
         ),
     ],
 )

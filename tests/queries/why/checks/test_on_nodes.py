@@ -286,7 +286,7 @@ def test_pods_that_have_succeeded_do_not_hide_a_fault(ask):
         ([node(gpus=0, capacity=8)], GPU, "devicesUnhealthy", "8 of 8"),
         ([node(gpus=3, capacity=8)], GPU, "devicesUnhealthy", "5 of 8"),
         ([labelled(node(gpus=0), f"{GPU}.present")], GPU, "devicePluginGone", "capacity is 0 on n1"),
-        ([node(gpus=0)], GPU, "resourceAbsent", "no label tells of such devices"),
+        ([node(gpus=0)], GPU, "resourceAbsent", "no label there indicates such devices"),
         ([node()], "nvidia.com/gpus", "resourceMisspelt", f"have is {GPU}"),
         ([node()], "amd.com/gpu", "resourceAbsent", "amd.com/gpu"),
     ],
