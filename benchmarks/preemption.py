@@ -90,7 +90,7 @@ def _all_fit(usage: NodeUsage, placed: list[tuple[PodShape, int]]) -> bool:
 
 def measure() -> list[Row]:
     """The rows of this module."""
-    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1)), *map(_fewest_victims, (1, 8, 1), (1, 1, 10))]
+    return [*map(_row, (1, 4)), *map(_with_rules, (GANG, 1)), *map(_cheapest_victims, (1, 8, 1), (1, 1, 10))]
 
 
 def full_gpu_cluster(policy: str, victims: int, together: int) -> State:
@@ -122,7 +122,7 @@ def full_gpu_cluster(policy: str, victims: int, together: int) -> State:
     return cluster.state
 
 
-def _fewest_victims(victims: int, together: int) -> Row:
+def _cheapest_victims(victims: int, together: int) -> Row:
     def cpu_seconds(state: State) -> float:
         start = time.process_time()
         decision = decide(state, START)

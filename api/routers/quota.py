@@ -22,7 +22,7 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 
 @router.get("/quota", summary="Queues and their quota", responses=answers(QuotaListing, 400, 404, 410, 429))
 def quota(request: Request, served: Existing, at: At = None, queue: OneQueue = None) -> Response:
-    """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs hold or wait."""
+    """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs run or wait."""
     with state_in(served.cluster, at) as (state, now):
         found = quota_of(served.cluster, state, now)
     sees = None if access_of(request).sees_all else sight_of(request)

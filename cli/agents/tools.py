@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.cli.agents import results
-from ganger.cli.agents.names import hint_of_others, is_among, jobs_called, naming, queues_called
+from ganger.cli.agents.names import is_among, jobs_called, queues_called
 from ganger.cli.agents.size_limit import NextPage, as_text, fitted
 from ganger.cli.agents.source import OpenQuestion, ServedSource
 from ganger.cli.agents.views import history_step, pending_job, queue_view, whatif_view, why_view
@@ -17,6 +17,7 @@ from ganger.cli.console import out_of_date
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.source.job_names import hint_of_others, naming
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
 from ganger.queries.report.summary import summary_of
 from ganger.queries.report.totals import GroupBy
@@ -126,9 +127,9 @@ class Tools:
         offset: Offset = 0,
         max_kb: MostKb = MOST_KB,
     ) -> Annotated[CallToolResult, results.QuotaAnswer]:
-        """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that hold it or wait.
+        """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that use it or wait.
 
-        A ResourceQuota is no queue. `why` tells if one holds a job.
+        A ResourceQuota is no queue. `why` tells if a ResourceQuota blocks a job.
         """
         with self._source.asked() as asked:
             found = asked.questions.quota(at=at, queue=None)

@@ -145,7 +145,7 @@ def _print_overview(
 
 def _found_on_server(target: AskedName, settings: Settings, server: str, at: str | None) -> AskedName:
     """A server needs a kind and a namespace, so look for the name among the jobs that have not started."""
-    from ganger.cli.agents.names import naming
+    from ganger.cli.source.job_names import naming
 
     with open_questions(settings, server) as questions, naming(questions, target, at) as found:
         return found

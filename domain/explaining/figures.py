@@ -378,7 +378,7 @@ class Gate(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Holder(ExplanationPart, frozen=True, kw_only=True):
-    """Running Pods which hold what the object lacks: `amount` of `resource`, on `nodes` nodes.
+    """Running Pods which use what the object lacks: `amount` of `resource`, on `nodes` nodes.
 
     They are those of a gang, or of single Pods with the same owner. `object` is the subject of the gang or of
     the first Pod, `workload` that of the owner, such as `Job/default/llama`, None if they have none. `since`

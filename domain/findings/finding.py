@@ -85,8 +85,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     shell, and are never run. `loses` are the other jobs that it stops, `gains` those that wait and could use
     the room that it makes.
 
-    One that consists of several has their `parts`. If it changes the spec of waiting `pods`, its phrase is
-    the instruction and then their names, for which a job puts its template.
+    A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
+    phrase ends with their names. In the answer about a job, the job's template replaces these names.
     """
 
     kind: str
@@ -133,16 +133,20 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     """One cause. `code` is stable, begins with the stage, and has an entry in docs/causes.md.
 
     `summary` says what happens, in a few words: `2 of its 4 Pods cannot be created`. `clauses` say why, one
-    fact each. `objects` are those it is about, besides the ones that the clauses name. `agrees` is whether
-    ganger finds the same cause as the program which `said` something; None if one of them cannot tell.
-    `remedies` are alternatives. `not_judged` names what may decide and was not read or not judged. It is
-    `held_by_others` if other jobs may have what this one lacks, so that their end may be enough. That
+    fact each. `objects` are the objects that it concerns, besides those in the clauses. `agrees` is whether
+    ganger finds the same cause as the program which `said` something; None if either of them cannot tell.
+    `remedies` are alternatives. `not_judged` names what may decide, but was not read or is not modelled.
+
+    `is_used_by_others` is whether other jobs may use what this job lacks, so that their end may be enough. It
     is None if a program decides whose rules ganger does not know. With `never`, it is proved that the end of
     all other jobs is not enough.
 
-    Two fields have codes of other findings, which need not be there. It `results_from` some, which then come
-    before it; a stage there stands for all that holds the job at it. It only `repeats` others, if they are
-    about its `resource`; views then leave it out.
+    Two fields list codes of other findings, which an answer need not contain:
+
+    - `results_from` lists this finding's causes, which are shown first. A stage stands for all its blocking
+      findings.
+    - `repeats` lists the findings that make this one redundant, if they are about the same `resource`. Views
+      then leave this finding out.
     """
 
     code: str
@@ -157,7 +161,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     resource: str | None = None
     results_from: tuple[str, ...] = ()
     repeats: tuple[str, ...] = ()
-    held_by_others: bool | None = False
+    is_used_by_others: bool | None = False
     never: bool = False
     topic: Topic | None = None
 

@@ -14,7 +14,7 @@ RULES = 3
    nodes at once. Only Pods whose events have a `wait` are concerned.
    The order is fair among namespaces.
    Claimed GPUs count as GPUs, and the Pods of a gang that have the most are placed first.
-   A gang that prefers a rack takes the fewest racks. Preemption chooses the fewest victims.
+   A gang that prefers a rack takes the fewest racks. Preemption chooses the cheapest victims.
    Holds are logged, run out, and allow backfill.
 """
 

@@ -1,4 +1,7 @@
-"""A policy: the choices that the cycle and preemption leave open. See `policies.policy_of`."""
+"""A policy: the choices that the cycle and preemption leave open.
+
+The implementations are `policies.KubeSchedulerRules` and `gpu.policy.GpuRules`. See `policies.policy_of`.
+"""
 
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
@@ -54,10 +57,10 @@ class Policy(Protocol):
         """The units that `entity` may evict, in any order."""
 
     def victims_for_group(self, group: "ClearedGroup", now: int) -> "VictimChoice":
-        """Which of the units to evict for a group that fits without all of them."""
+        """Which of the units to evict for a group that fits once all evictable units are removed."""
 
     def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> "Candidates":
-        """Those of `nodes` on which a single Pod fits if it evicts some of `units`."""
+        """The nodes among `nodes` on which a single Pod fits if it evicts some of `units`."""
 
     def is_released(self, victim: Pod, now: int) -> bool:
         """Whether `victim` is evicted because its gang is below its minimum, not for its priority alone."""

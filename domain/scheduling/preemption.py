@@ -3,7 +3,7 @@
 Victims are chosen in units: Pods that are evicted together (`victims`). For a group, all units of lower
 priority are removed, the whole group is tried again, and the units that are not in its way can stay
 (`reprieve`). For a single Pod, the same is done on each node where preemption can help, and the node with the
-least important victims is taken. The policy `gpu` chooses in another way (`gpu/fewest_victims`).
+least important victims is taken. The policy `gpu` chooses in another way (`gpu/cheapest_victims`).
 
 Sources: kube-scheduler 1.37, framework/preemption and DefaultPreemption; KEP-5710.
 """
@@ -30,9 +30,9 @@ from ganger.domain.scheduling.policy import Policy, Units
 from ganger.domain.scheduling.reprieve import (
     PreemptorNodes,
     SparingOrder,
-    choose_victims,
     find_victims,
     remove_units,
+    reprieve_in_order,
     restore_units,
 )
 from ganger.domain.scheduling.victims import (
@@ -92,7 +92,7 @@ class ClearedGroup(NamedTuple):
     units: Units
     usage: NodeUsage
     rerun: Rerun
-    again: Callable[[NodeUsage], Rerun]
+    try_again: Callable[[NodeUsage], Rerun]
 
 
 class VictimChoice(NamedTuple):
@@ -108,11 +108,15 @@ refused for each reason."""
 
 
 def preempt_for_group(
-    policy: Policy, entity: Entity, members: Sequence[Member], again: Callable[[NodeUsage], Rerun], now: int
+    policy: Policy,
+    entity: Entity,
+    members: Sequence[Member],
+    try_again: Callable[[NodeUsage], Rerun],
+    now: int,
 ) -> PreemptionResult:
     """Preemption for a refused group.
 
-    `members` are the Pods of the attempt, in order. `again` tries the group in another node usage.
+    `members` are the Pods of the attempt, in order. `try_again` tries the group in another node usage.
     """
     state = policy.state
     pods, root = [pod for pod, _ in members], state.group_of(entity.name)
@@ -133,11 +137,11 @@ def preempt_for_group(
         return PreemptionResult(texts.NO_VICTIMS)
     usage = policy.room_for(entity, pods, now)
     remove_units(state, usage, units, rules=pod_rules_apply(state, pods))
-    rerun = again(usage)
+    rerun = try_again(usage)
     if not rerun.succeeded:
         return PreemptionResult(rerun.text, fault=rerun.fault)
     # 4. The policy chooses the victims among these units, and the nodes to nominate.
-    chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, again), now)
+    chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, try_again), now)
     victims = _pods_of(chosen.victims)
     return PreemptionResult(
         texts.found_for_group(len(victims)),
@@ -154,12 +158,13 @@ def reprieve_around(state: State, group: ClearedGroup) -> VictimChoice:
     if usage.claims is not None:
         # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
-    broken = violating(allowances(state), units)
-    victims = find_victims(state, usage, units, broken, placed, rules=pod_rules_apply(state, pods))
+    violators = violating(allowances(state), units)
+    victims = find_victims(state, usage, units, violators, placed, rules=pod_rules_apply(state, pods))
     return VictimChoice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
 
 
 def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: int) -> PreemptionResult:
+    """Preemption for a refused Pod that is scheduled alone."""
     pod = policy.state.pods[entity.key]
     spec, never = pod.spec, pod.spec.preemption_policy == "Never"
     # 1. Check that the Pod may evict.
@@ -197,7 +202,7 @@ def candidates_for_pod(
     pod = state.pods[entity.key]
     usage = policy.room_for(entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
-    search = _at_once if shape.peer is None and shape.claimant is None else _node_by_node
+    search = _all_nodes_at_once if shape.peer is None and shape.claimant is None else _node_by_node
     return search(state, usage, shape, on_node, order)
 
 
@@ -206,7 +211,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
 
     node: str
     victims: list[DisruptionUnit]
-    broken: int
+    violations: int
     """How many Pods of the victims violate a PodDisruptionBudget."""
     compared: ClassVar[tuple[str, ...]] = (
         "more victims violate a PodDisruptionBudget",
@@ -219,9 +224,9 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
     """For each part of `order`: why a node is worse."""
 
     @classmethod
-    def of(cls, node: str, victims: list[DisruptionUnit], broken: Mapping[str, int]) -> "NodeWithVictims":
-        """`broken` is what `violating` returns."""
-        return cls(node, victims, sum(broken.get(unit.name, 0) for unit in victims))
+    def of(cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]) -> "NodeWithVictims":
+        """`violators` is what `violating` returns."""
+        return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
 
     def order(self) -> tuple[float | str, ...]:
         """The sort key: the smallest is the best."""
@@ -229,7 +234,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
         highest = max(unit.priority for unit in self.victims)
         first = min(unit.started_us for unit in self.victims if unit.priority == highest)
         return (
-            self.broken,
+            self.violations,
             highest,
             sum(priority + _SHIFT for priority, _ in pods),
             len(pods),
@@ -242,7 +247,7 @@ OnNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]
 """The units with a Pod on each node that is looked at."""
 
 
-def _at_once(
+def _all_nodes_at_once(
     state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode, order: SparingOrder | None
 ) -> Candidates:
     """`candidates_for_pod` where no rules about other Pods apply.
@@ -267,8 +272,10 @@ def _at_once(
                 [(pod.spec.shape, row) for pod in unit.pods if pod.node == node]
             )
 
-        broken = violating(allowed, units)
-        candidates.append(NodeWithVictims.of(node, choose_victims(units, broken, can_stay, order), broken))
+        violators = violating(allowed, units)
+        candidates.append(
+            NodeWithVictims.of(node, reprieve_in_order(units, violators, can_stay, order), violators)
+        )
     looked_at = np.array([name in on_node for name in names], dtype=np.bool_)
     return candidates, _refusals(evaluation, looked_at)
 
@@ -285,9 +292,9 @@ def _node_by_node(
         row = usage.columns.row[node]
         remove_units(state, usage, units, rules=rules)
         if fits(usage, shape, row):
-            broken = violating(allowed, units)
-            victims = find_victims(state, usage, units, broken, [(shape, row)], rules=rules, order=order)
-            candidates.append(NodeWithVictims.of(node, victims, broken))
+            violators = violating(allowed, units)
+            victims = find_victims(state, usage, units, violators, [(shape, row)], rules=rules, order=order)
+            candidates.append(NodeWithVictims.of(node, victims, violators))
         else:
             looked_at = np.arange(len(usage)) == row
             refusals += _refusals(evaluate(usage, shape), looked_at)
@@ -329,16 +336,16 @@ def units_by_node(units: Sequence[DisruptionUnit], nodes: frozenset[str]) -> dic
 
 
 def _ending_on(policy: Policy, nodes: set[str], priority: int) -> tuple[Pod, ...]:
-    """The Pods below `priority` on `nodes` that the scheduler has evicted and that have not ended yet."""
+    """The victims on `nodes` that have not ended yet, and that a preemptor with `priority` may evict."""
     state = policy.state
-    priority += policy.evicts_equal_priority
+    highest = priority if policy.evicts_equal_priority else priority - 1
     ending = [
         pod
         for pod in map(state.pods.__getitem__, state.evicted)
         if pod.deletion is not None  # an observed DisruptionTarget may be false, or lead to nothing
         and pod.node in nodes
         and pod.node in state.node_records
-        and unit_priority(state, pod) < priority
+        and unit_priority(state, pod) <= highest
     ]
     return tuple(sorted(ending, key=lambda pod: pod.arrival))
 

@@ -29,7 +29,7 @@ from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
-Placed: TypeAlias = Sequence[tuple[PodShape, int]]
+ShapesOnRows: TypeAlias = Sequence[tuple[PodShape, int]]
 """Shapes of Pods with the rows of their nodes, in the order of the cycle if they were placed in one."""
 SparingOrder: TypeAlias = Callable[[Collection[DisruptionUnit]], Sequence[DisruptionUnit]]
 """Sorts units into the order in which they get their chance to stay."""
@@ -77,21 +77,21 @@ def _by_shape(
 
 
 class PreemptorNodes:
-    """What is free on the nodes of the preemptor's Pods, which are `placed`, once these are there.
+    """What is free on the preemptor's nodes after its Pods, which are `placed`, have been assumed there.
 
-    Only resources that they request count. If a node has too little of another resource, they still fit.
+    Only the resources that these Pods request count. They still fit if a node lacks another resource.
     """
 
-    def __init__(self, usage: NodeUsage, placed: Placed) -> None:
+    def __init__(self, usage: NodeUsage, placed: ShapesOnRows) -> None:
         self._usage = usage
-        self._spare: dict[int, dict[int, int]] = {}
+        self._left: dict[int, dict[int, int]] = {}
         """By row, then by column of a resource."""
         self._ports: dict[int, list[HostPort]] = {}
         self._clash = False
         self._asked: dict[PodShape, list[tuple[int, int]]] = {}
         free: dict[int, list[int]] = {}
         for shape, row in placed:
-            spare = self._spare.setdefault(row, {})
+            spare = self._left.setdefault(row, {})
             for column, amount in self._asked_by(shape):
                 if shape.from_devices and not usage.is_limited_at(shape, column, row):
                     continue
@@ -102,39 +102,39 @@ class PreemptorNodes:
                 taken = self._ports.setdefault(row, [])
                 self._clash |= ports_conflict(ports, taken)
                 taken.extend(ports)
-        self._names = {usage.names[row] for row in self._spare}
+        self._names = {usage.names[row] for row in self._left}
 
     def fits_all(self) -> bool:
         """Whether the preemptor's Pods fit all at once."""
-        return not self._clash and all(left >= 0 for spare in self._spare.values() for left in spare.values())
+        return not self._clash and all(left >= 0 for spare in self._left.values() for left in spare.values())
 
     def has_pod_of(self, unit: DisruptionUnit) -> bool:
         """Whether a Pod of `unit` is on one of these nodes."""
         return unit.is_on(self._names)
 
-    def add_if_fits(self, pods: Placed) -> bool:
+    def add_if_fits(self, pods: ShapesOnRows) -> bool:
         """Add `pods`, if the preemptor's Pods then still fit; whether they do."""
         left: dict[int, dict[int, int]] = {}
         for shape, row in pods:
-            if row not in self._spare:
+            if row not in self._left:
                 continue
             if (ports := self._ports_of(shape)) and ports_conflict(ports, self._ports.get(row, ())):
                 return False
             spare = left.get(row)
             if spare is None:
-                spare = left[row] = self._spare[row].copy()
+                spare = left[row] = self._left[row].copy()
             for column, amount in self._asked_by(shape):
                 if column in spare:
                     spare[column] -= amount
                     if spare[column] < 0:
                         return False
-        self._spare.update(left)
+        self._left.update(left)
         return True
 
-    def remove(self, pods: Placed) -> None:
+    def remove(self, pods: ShapesOnRows) -> None:
         """Undo `add_if_fits`."""
         for shape, row in pods:
-            spare = self._spare.get(row, {})
+            spare = self._left.get(row, {})
             for column, amount in self._asked_by(shape):
                 if column in spare:
                     spare[column] += amount
@@ -161,17 +161,17 @@ class PreemptorPods:
     Between two calls, `usage` has the Pods that were added, but not those of the preemptor.
     """
 
-    def __init__(self, usage: NodeUsage, placed: Placed) -> None:
+    def __init__(self, usage: NodeUsage, placed: ShapesOnRows) -> None:
         self._usage = usage
         self._placed = placed
         self._counts = {shape: topology_counts_of(usage, shape) for shape, _ in placed}
         self._added: list[tuple[PodShape, int]] = []
 
     def is_affected_by(self, peer: Peer) -> bool:
-        """Whether a Pod like `peer` changes the topology counts of one of them."""
+        """Whether a Pod like `peer` changes the topology counts of a Pod of the preemptor."""
         return any(topology_counts.is_affected_by(peer) for topology_counts in self._counts.values())
 
-    def add_if_fits(self, pods: Placed) -> bool:
+    def add_if_fits(self, pods: ShapesOnRows) -> bool:
         """Add `pods`, if the preemptor's Pods then still fit; whether they do."""
         for shape, row in pods:
             self._usage.assume(row, shape)
@@ -206,10 +206,11 @@ class PreemptorPods:
 class PreemptorClaims:
     """The preemptor's Pods, which are `placed`, as the plugins about volumes see them.
 
-    The volumes of another Pod matter only to those on its node, unless a claim is for one Pod only.
+    The volumes of another Pod matter only to the preemptor's Pods on the same node, unless a claim is
+    ReadWriteOncePod.
     """
 
-    def __init__(self, state: State, usage: NodeUsage, claims: ClaimUsage, placed: Placed) -> None:
+    def __init__(self, state: State, usage: NodeUsage, claims: ClaimUsage, placed: ShapesOnRows) -> None:
         self._usage = usage
         self._claims = claims.within(usage.columns)
         self._on_row: dict[int, list[str]] = {}
@@ -263,16 +264,16 @@ def find_victims(
     state: State,
     usage: NodeUsage,
     units: Collection[DisruptionUnit],
-    broken: Collection[str],
-    placed: Placed,
+    violators: Collection[str],
+    placed: ShapesOnRows,
     *,
     rules: bool,
     order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
     """Which of `units` cannot stay beside the preemptor's Pods, which are `placed`: the most important first.
 
-    `usage` has neither the units nor these Pods, and is unchanged afterwards. `broken` names the units that
-    would violate a budget. `rules` is whether rules about other Pods apply.
+    `usage` has neither the units nor these Pods, and is unchanged afterwards. `violators` names the units
+    that would violate a budget. `rules` is whether rules about other Pods apply.
     """
     claims = None
     if usage.claims is not None:
@@ -304,8 +305,8 @@ def find_victims(
         or (claims and claims.affected_by(unit))
     ]
     # 3. Add these units back one by one. A unit is a victim if the preemptor would not fit beside it.
-    victims = choose_victims(
-        relevant, broken, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
+    victims = reprieve_in_order(
+        relevant, violators, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
     )
     if peers is not None:
         peers.remove_others()
@@ -316,23 +317,25 @@ def _seen_by_rules(state: State, units: Iterable[DisruptionUnit], peers: Preempt
     return {unit.name for unit in units if any(peers.is_affected_by(state.peer(pod)) for pod in unit.pods)}
 
 
-def choose_victims(
+def reprieve_in_order(
     units: Iterable[DisruptionUnit],
-    broken: Collection[str],
+    violators: Collection[str],
     can_stay: Callable[[DisruptionUnit], bool],
     order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
     """Which of `units` cannot stay, the most important first. `can_stay` is called once for each unit.
 
-    Without an `order`, units that would break a budget (`broken`) come first, then the more important ones.
+    Without an `order`, units that would violate a budget come first, then the more important units.
     """
     ranked = sorted(units, key=DisruptionUnit.importance)
-    chances = sorted(ranked, key=lambda unit: unit.name not in broken) if broken else ranked
+    chances = sorted(ranked, key=lambda unit: unit.name not in violators) if violators else ranked
     victims = {unit.name for unit in (order(ranked) if order else chances) if not can_stay(unit)}
     return [unit for unit in ranked if unit.name in victims]
 
 
-def _pods_on_nodes(state: State, usage: NodeUsage, unit: DisruptionUnit, *, rules: bool = False) -> Placed:
+def _pods_on_nodes(
+    state: State, usage: NodeUsage, unit: DisruptionUnit, *, rules: bool = False
+) -> ShapesOnRows:
     """The Pods of `unit` that are on nodes of `usage`, with their rows."""
     rows = usage.columns.row
     return [

@@ -85,6 +85,6 @@ def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
         next(filter(None, map(creation_refusal, events_of_job(state, job, part.uid))), None)
         for part in job.parts
     )
-    words = (part.facts.word for part in job.parts if part.facts and not part.facts.has_ended)
+    words = (part.facts.operator_status for part in job.parts if part.facts and not part.facts.has_ended)
     in_status = (creation_refusal(word.said) for word in words if word and word.said)
     return (*(each for each in newest if each and each.said.last >= created), *filter(None, in_status))

@@ -95,15 +95,19 @@ class RollingUpdate(NamedTuple):
 class JobFacts(NamedTuple):
     """What the object of a job says.
 
-    `roles` are the Pods that it wants now, or would want if it were not suspended. `minimum` is how many of
-    them are enough to start; None for all. `suspended` leads to the field which suspends it, if that is set,
-    and `zero` to a field whose value 0 lets it want no Pod. `succeeded` and `failed` are its final condition.
-    `deadline` is when its controller ends it, in microseconds. `manager` is the controller that it names in
-    place of the usual one. `minimum_at` leads to the field that sets `minimum`, if its user can lower that
-    alone. `word` comes before what its Pods suggest. `resume` is a command that takes `failed` back. It
-    `restarts` if it makes a part that has failed again. `makes` is how many objects of each kind of job
-    it needs for its Pods, by `ReadKind.name`. If it `is_autoscaled`, its user does not choose its size.
-    `locks` are those that it holds, as the messages of waiting jobs name them.
+    - `roles`: the Pods that the job wants now, or would want if it were not suspended.
+    - `minimum`: how many Pods are enough to start; None for all. `minimum_at` is the path of the field that
+      sets it, if a user can lower that field alone.
+    - `suspended`: the path of the field that suspends the job, if that field is set.
+    - `zero`: the path of a field whose value 0 leaves the job without Pods.
+    - `succeeded`, `failed`: the job's final condition. `resume` is a command that undoes `failed`.
+    - `deadline`: when the job's controller ends it, in microseconds.
+    - `manager`: the controller that the job names in place of the usual controller.
+    - `operator_status`: what the operator reports. It takes precedence over the status of the Pods.
+    - `restarts`: whether the job creates a failed part again.
+    - `makes`: how many objects of each kind of job it needs for its Pods, by `ReadKind.name`.
+    - `is_autoscaled`: whether an autoscaler chooses the job's size, and not its user.
+    - `locks`: the locks that the job has, as the messages of waiting jobs name them.
     """
 
     roles: tuple[PodRole, ...]
@@ -116,7 +120,7 @@ class JobFacts(NamedTuple):
     manager: str = ""
     order: Order | None = None
     minimum_at: FieldPath = ()
-    word: OperatorStatus | None = None
+    operator_status: OperatorStatus | None = None
     resume: str = ""
     restarts: bool = False
     makes: Mapping[str, int] = {}
@@ -125,7 +129,11 @@ class JobFacts(NamedTuple):
     locks: tuple[str, ...] = ()
 
     def says(self, *progress: Progress) -> bool:
-        return self.word is not None and self.word.progress in progress and not self.has_ended
+        return (
+            self.operator_status is not None
+            and self.operator_status.progress in progress
+            and not self.has_ended
+        )
 
     @property
     def has_ended(self) -> bool:

@@ -1,1 +1,1 @@
-"""The tree of queues of Kueue, Volcano and KAI: quota, use, and who holds it."""
+"""The tree of queues of Kueue, Volcano and KAI: quota, use, and which jobs use it."""

@@ -38,7 +38,7 @@ class Step:
 
 
 def steps_of(runs: Iterable[Run], cause_of: Callable[[Run], Finding | None]) -> list[Step]:
-    """The steps of a job, a group or a Pod, oldest first. `cause_of` finds what holds it at a rejection."""
+    """The steps of a job, a group or a Pod, oldest first. `cause_of` finds what blocks it at a rejection."""
     steps: list[Step] = []
     wait: Step | None = None
     pending: set[str] = set()

@@ -99,7 +99,7 @@ class _Past:
         return self._findings[position]
 
     def cause_of(self, run: Run) -> Finding | None:
-        """What holds the job at `run`. A cause that blocks is taken to stay while the same is said again."""
+        """What blocks the job at `run`. A cause that blocks is taken to stay while the same is said again."""
         known = self._causes.get(run.likeness)
         if not (known and known.needs_change) and len(self._findings) < _MOST_MOMENTS:
             known = self._causes[run.likeness] = _cause_in(self.findings_at(run))
@@ -158,7 +158,7 @@ def _length(waits: list[Step], excerpt: Excerpt) -> str:
 def _rivals(waits: list[Step], findings: list[Finding], past: _Past) -> Rivals:
     rivals = Rivals(is_cut_off=len(waits) > _MOST_MOMENTS)
     cause = _cause_in(findings)
-    for wait in waits[:_MOST_MOMENTS] if cause is not None and cause.held_by_others is not False else ():
+    for wait in waits[:_MOST_MOMENTS] if cause is not None and cause.is_used_by_others is not False else ():
         until = past.excerpt.last if wait.end is None else wait.end.position - 1
         begin = min(wait.runs[0].settled, until)
         if wait.stage is Stage.QUEUE and (case := past.case_at(begin)):

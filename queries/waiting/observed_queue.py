@@ -1,4 +1,4 @@
-"""The queue of an observed cluster: what its scheduler is to place, and the gangs that other systems hold."""
+"""The queue of an observed cluster: what its scheduler must place, and the gangs that other systems queue."""
 
 from itertools import count
 from typing import Any

@@ -1,4 +1,4 @@
-"""The wait of a gang or a Pod: since when, which Pods hold what it lacks, which came later and started first.
+"""The wait of a gang or a Pod: since when, which Pods use what it lacks, which came later and started first.
 
 The State tells most of it, also about Pods that have ended. The log is asked only about Pods that were
 deleted since. There an index leads to what was started during the wait: the rest of the log is not read.

@@ -8,7 +8,7 @@ from ganger.worker.cluster import Cluster
 
 
 def because(cluster: Cluster, subject: str, now: int) -> str:
-    """The headline about the Pod or group `subject`; empty if nothing holds it.
+    """The headline about the Pod or group `subject`; empty if nothing blocks it.
 
     Whoever can read its namespace reads this, so it names no object of another one. It copies no State and
     searches for no remedy. Only for the thread that writes to `cluster`.

@@ -27,7 +27,9 @@ PAGES = sorted(
 )
 """The pages for users and newcomers. Decisions are not among them: they stay as they were written."""
 
-CODE_FOLDERS = tuple("api benchmarks cli domain migrations queries replay store testing tests worker".split())
+CODE_FOLDERS = tuple(
+    "api benchmarks cli deploy domain live migrations queries replay store testing tests worker".split()
+)
 
 UNCLEAR = re.compile(
     r"\b(?:the book|lanes?|rests|at rest|(?:had|have|has) a place|anew|fares? otherwise|crowds?|company|"

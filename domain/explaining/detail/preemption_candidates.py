@@ -70,7 +70,7 @@ def _candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
         yield PreemptionCandidate(
             node=node.node,
             victims=tuple(pod.key for pod in pods),
-            broken_budgets=node.broken,
+            broken_budgets=node.violations,
             highest_priority=max(unit.priority for unit in node.victims),
             pods=len(pods),
             worse_by=None if before is None else _worse_by(before, node),

@@ -1,7 +1,7 @@
 """The rules of the policy `gpu`. Each is a function of the State and the time. Only holds are logged.
 
 1. Pack: `nodes/plugins/gpu_packing`     5. Keep capacity for expected members: `kept_room`, `followers`
-2. Order: `order`                        6. The fewest victims: `fewest_victims`, `whole_gangs`
+2. Order: `order`                        6. Cheapest victims: `cheapest_victims`, `whole_gangs`
 3. Retry without backoff: `retry`        7. Release a gang below its minimum: `release`
 4. Hold nodes: `holds`, `hold_choice`    8. One rack: `rack`
 

@@ -6,7 +6,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.fewest_victims import nodes_for_pod, victims_for_group
+from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
 from ganger.domain.scheduling.gpu.nominated_domains import in_nominated_domains
 from ganger.domain.scheduling.gpu.order import GpuOrder

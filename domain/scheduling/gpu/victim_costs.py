@@ -1,6 +1,6 @@
 """What a set of victims costs. Units are known by their number, and unit 0 is the cheapest.
 
-Costs do not simply add up. A Pod breaks a disruption budget only after other Pods have used the budget up.
+Costs do not simply add up. A Pod violates a PodDisruptionBudget only after other Pods have used it up.
 A member above the minimum of its gang goes alone, but the next member takes the whole gang with it. So a
 cost is always counted on top of a `Tally` of the victims that were chosen before.
 """
@@ -19,9 +19,9 @@ Tally: TypeAlias = Counter[tuple[str, str]]
 
 
 class Cost(NamedTuple):
-    """The smallest is the best. `broken` counts the Pods that break a budget; `run_us` is a sum over Pods."""
+    """The smallest cost is the best. `violations` and `run_us` are sums over the victims' Pods."""
 
-    broken: int
+    violations: int
     highest_priority: int
     gpus: int
     run_us: int
@@ -106,28 +106,31 @@ class VictimCosts:
         )
 
     def charge(self, victim: int, tally: Tally) -> int:
-        """Add `victim` to `tally`, and return how many of its Pods break a budget."""
+        """Add `victim` to `tally`, and return how many of its Pods violate a budget."""
         if victim in self._gangs:
             tally["group", str(self.units[victim].pods[0].group)] += 1
-        broken = 0
+        violations = 0
         for pod in self.units[victim].pods if self._allowed and victim not in self.terminating else ():
             keys = [budget.key for budget in charged_budgets(self._budgets, pod)]
             tally.update(("budget", key) for key in keys)
-            broken += any(tally["budget", key] > self._allowed[key] for key in keys)
-        return broken
+            violations += any(tally["budget", key] > self._allowed[key] for key in keys)
+        return violations
 
-    def dearest_first(self, victims: Iterable[int], before: Tally | None = None) -> list[int]:
-        """The order in which to spare `victims`. Budgets and spare members are spent on the cheapest."""
+    def most_costly_first(self, victims: Iterable[int], before: Tally | None = None) -> list[int]:
+        """The order in which to spare `victims`.
+
+        The cheapest victims use up the allowed disruptions, and a gang's members above its minimum.
+        """
         if not self._allowed and not self._gangs:
             return sorted(victims, reverse=True)
         tally, keys = Counter(before), []
         for victim in sorted(victims):
-            broken, gang = self.charge(victim, tally), self._gangs.get(victim)
+            violations, gang = self.charge(victim, tally), self._gangs.get(victim)
             lost = gang.members if gang is not None and self._falls(gang, tally) else [victim]
-            keys.append((broken, sum(map(self.gpus.__getitem__, lost)), len(lost) > 1, victim))
+            keys.append((violations, sum(map(self.gpus.__getitem__, lost)), len(lost) > 1, victim))
         return [key[-1] for key in sorted(keys, reverse=True)]
 
-    def fallen_gangs(self, victims: Iterable[int], before: Tally | None = None) -> list[list[int]]:
+    def gangs_below_minimum(self, victims: Iterable[int], before: Tally | None = None) -> list[list[int]]:
         """The members of each gang that `victims` leave below its minimum."""
         if not self._gangs:
             return []
@@ -138,7 +141,7 @@ class VictimCosts:
         return [gang.members for gang in hit.values() if self._falls(gang, tally)]
 
     def with_whole_gangs(self, victims: Collection[int], before: Tally | None = None) -> set[int]:
-        return set(victims).union(*self.fallen_gangs(victims, before))
+        return set(victims).union(*self.gangs_below_minimum(victims, before))
 
     def _falls(self, gang: ElasticGang, tally: Tally) -> bool:
         lost = {leaf: -tally["group", leaf] - count for leaf, count in gang.terminating.items()}

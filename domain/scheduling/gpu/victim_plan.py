@@ -1,4 +1,4 @@
-"""A greedy choice of victims, by resources alone. `fewest_victims` checks the choice with the real filters.
+"""A greedy choice of victims, by resources alone. `cheapest_victims` checks the choice with the real filters.
 
 Free capacity is used first. Each node then offers the cheapest victims that let one more Pod fit. The offer
 with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several nodes
@@ -166,7 +166,7 @@ class Planner:
             return None
         # Start with all units evicted, and spare each unit that the slack allows, the most costly first.
         needed = []
-        for unit in costs.dearest_first(units, plan.tally):
+        for unit in costs.most_costly_first(units, plan.tally):
             left = list(map(sub, slack, resources.given_back(unit)[row]))
             if min(compress(left, demand.amounts)) < 0:
                 needed.append(unit)
@@ -177,9 +177,9 @@ class Planner:
             gain = resources.gain(demand, plan.free, resources.after(plan.free, victims))
         else:
             gain = 1 + demand.room(slack)
-        broken, _, gpus, run_us, _ = costs.cost(victims, plan.tally)
-        return Offer(_price(broken, gpus, run_us, min(gain, lacking)), row, victims)
+        violations, _, gpus, run_us, _ = costs.cost(victims, plan.tally)
+        return Offer(_price(violations, gpus, run_us, min(gain, lacking)), row, victims)
 
 
-def _price(broken: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
-    return broken * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain
+def _price(violations: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
+    return violations * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain

@@ -77,7 +77,7 @@ class BatchJobReader(JobReader):
             zero=spec.if_zero("parallelism"),
             deadline=None if suspended else spec.deadline(status.time("startTime")),
             manager=manager,
-            word=runs if manager and 0 < number <= ready else None,
+            operator_status=runs if manager and 0 < number <= ready else None,
         )
 
     def missing(

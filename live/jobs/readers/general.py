@@ -63,7 +63,7 @@ class GeneralReader(JobReader):
             suspended=suspended,
             succeeded=None if failed else succeeded,
             failed=failed,
-            word=word,
+            operator_status=word,
         )
 
     def _word(self, status: Section) -> OperatorStatus | None:

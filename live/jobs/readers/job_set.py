@@ -89,7 +89,9 @@ class JobSetReader(JobReader):
             succeeded=status.condition(self.controller, "Completed"),
             failed=status.condition(self.controller, "Failed"),
             manager=manager,
-            word=OperatorStatus(Progress.RUNS, "its status counts all its Jobs as ready") if runs else None,
+            operator_status=OperatorStatus(Progress.RUNS, "its status counts all its Jobs as ready")
+            if runs
+            else None,
             order=_order(Section(manifest), replicated),
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
             makes={"Job.batch": begun},

@@ -61,7 +61,7 @@ class _ReplicaSpecsReader(JobReader):
             failed=status.condition(self.controller, "Failed"),
             deadline=None if suspended else policy.deadline(status.time("startTime")),
             manager=manager,
-            word=OperatorStatus(Progress.RUNS, "its condition Running is True") if runs else None,
+            operator_status=OperatorStatus(Progress.RUNS, "its condition Running is True") if runs else None,
             order=Order(rule, ("Launcher", "launcher"), "without launcherCreationPolicy")
             if is_ordered
             else None,

@@ -190,7 +190,7 @@ class RayJobReader(JobReader):
             roles,
             order=_AFTER_CLUSTER if is_to_submit else None,
             minimum=_least_pods(spec.at("rayClusterSpec")) if runs else None,
-            word=word,
+            operator_status=word,
             makes={"RayCluster.ray.io": int(bool(roles)), "Job.batch": int(is_to_submit)},
             suspended=suspended,
             succeeded=said if stage == "Complete" and not has_failed else None,

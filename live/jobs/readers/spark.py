@@ -90,7 +90,7 @@ class SparkApplicationReader(JobReader):
             succeeded=said if state in ("COMPLETED", "SUCCEEDING") else None,
             failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried else None,
             order=Order("the driver creates the executors when it runs", ("executor",)),
-            word=OperatorStatus(Progress.WAITS, retry, said) if is_retried else None,
+            operator_status=OperatorStatus(Progress.WAITS, retry, said) if is_retried else None,
         )
 
 

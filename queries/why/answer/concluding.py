@@ -89,7 +89,7 @@ def _comparison(case: Case, findings: Sequence[Finding], *, is_quota_judged: boo
     judged = over or doubt or next((each for each in placing if each.agrees is not None), None)
     agrees = None if judged is None else judged.agrees
     not_judged = [name for each in placing for name in each.not_judged]
-    if unit.standing is Standing.HELD and not (agrees or over or is_quota_judged):
+    if unit.standing is Standing.NOT_ADMITTED and not (agrees or over or is_quota_judged):
         not_judged.append(QUOTA)
     main = over or doubt or next(iter(placing), findings[0])
     needs_lead = main.code == "scheduling.room" or main.status is Effect.UNKNOWN

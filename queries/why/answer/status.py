@@ -54,7 +54,7 @@ def first_of(findings: Sequence[Finding], *codes: str) -> Finding | None:
 
 
 def _at_another_stage(case: Case, status: Status, analysis: Analysis, findings: Sequence[Finding]) -> Status:
-    """No Pod waits for a node. What holds it all the same is at an earlier or a later stage."""
+    """No Pod waits for a node. A cause that still blocks the job is at an earlier or a later stage."""
     headline = next((each for each in findings if each.is_blocking), None)
     if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
         return status
@@ -79,7 +79,7 @@ def _as_reported(unit: SchedulingUnit, status: Status, findings: Sequence[Findin
         )
         status = replace(status, scheduler=said, attempts=max(status.attempts, words.attempts))
     match unit.standing:
-        case Standing.HELD:
+        case Standing.NOT_ADMITTED:
             return _held(unit, status, findings)
         case Standing.REFUSED:
             return _refused(unit, status)
@@ -93,7 +93,7 @@ def _as_reported(unit: SchedulingUnit, status: Status, findings: Sequence[Findin
 
 
 def _held(unit: SchedulingUnit, status: Status, findings: Sequence[Finding]) -> Status:
-    """What a queue holds. Only that can change it: its gates are not for users to remove."""
+    """A job that a queue keeps waiting. Only the queue can admit it: users must not remove its gates."""
     system, quorum = unit.reported.holder, status.quorum
     assert system is not None
     held = f"{system.not_admitted}: {unit.reported.message or f'{system.system} has not said why'}"

@@ -1,4 +1,4 @@
-"""The wait of an object in sentences: since when, which Pods hold what it lacks, which came later and started
+"""The wait of an object in sentences: since when, which Pods use what it lacks, which came later and started
 first, and what it waits for."""
 
 from ganger.domain.explaining.figures import Holder, Overtaker

@@ -105,8 +105,8 @@ class Reported:
         return None if any(pod.group in leaves for pod in self.state.pods.values()) else self.system
 
     @property
-    def is_held_for_room(self) -> bool:
-        """Whether a system holds it because the cluster is full, so that room alone lets it go on."""
+    def waits_for_capacity(self) -> bool:
+        """Whether a system keeps the gang waiting only because the cluster is full."""
         if self.holder is None or self.group is None:
             return False
         messages = messages_about(self.cluster, self.state, self.group)
@@ -138,7 +138,7 @@ class Reported:
 
     @cached_property
     def claim_gate(self) -> Gate | None:
-        """Why its scheduler holds it without a message: a ResourceClaim is missing, and not only unread."""
+        """Why its scheduler leaves it without a message: a ResourceClaim is missing, and not only unread."""
         for pod in (
             self.unit.pods
             if self.refusal is None and self.unit.entity and self.unit.entity.gate is None

@@ -32,7 +32,7 @@ class Standing(enum.Enum):
 
     DONE = enum.auto()
     """None of its Pods waits for a node."""
-    HELD = enum.auto()
+    NOT_ADMITTED = enum.auto()
     """Kueue or Volcano does not let it go on."""
     GATED = enum.auto()
     """It is not tried: it has scheduling gates, or lacks members, its group or a claim."""
@@ -69,7 +69,7 @@ class SchedulingUnit(PendingPods):
     @cached_property
     def standing(self) -> Standing:
         if self.reported.holder is not None:
-            return Standing.HELD
+            return Standing.NOT_ADMITTED
         if self.entity is None:
             return Standing.DONE
         if self.is_logged:

@@ -10,21 +10,21 @@ from ganger.queries.why.case.case import Case
 
 
 class Check(ABC):
-    """Checks add findings. None sees or edits those of another."""
+    """Checks add findings. No check sees or edits the findings of another check."""
 
     codes: ClassVar[tuple[str, ...]]
     """The codes of its findings, all of one stage."""
 
     reads: ClassVar[tuple[ReadKind, ...]] = ()
-    """The kinds without which its silence proves nothing. It runs without them, too."""
+    """The kinds that the check needs. If a kind was not read, the answer says so; the check still runs."""
 
     is_last_resort: ClassVar[bool] = False
-    """Whether it runs only if no other check finds what holds the job."""
+    """Whether the check runs only if no other check finds a blocking cause."""
 
     def applies(self, case: Case) -> bool:
-        """Whether the job has this check ahead of it. If not, what it `reads` is not missed."""
+        """Whether the check runs for this job. If not, the answer does not report its kinds as unread."""
         return True
 
     @abstractmethod
     def run(self, case: Case) -> Iterable[Finding]:
-        """Its findings; none if it has nothing to say."""
+        """The check's findings; none if the job does not have this cause."""

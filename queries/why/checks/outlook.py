@@ -27,9 +27,9 @@ def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
     if has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings):
         return Outlook.IDLE
-    if headline.status is Effect.WAITS or headline.held_by_others or _makes_room_itself(case, headline):
+    if headline.status is Effect.WAITS or headline.is_used_by_others or _makes_room_itself(case, headline):
         return Outlook.WAITING
-    return Outlook.STUCK if headline.needs_change and headline.held_by_others is False else Outlook.UNKNOWN
+    return Outlook.STUCK if headline.needs_change and headline.is_used_by_others is False else Outlook.UNKNOWN
 
 
 def _makes_room_itself(case: Case, headline: Finding) -> bool:

@@ -66,7 +66,7 @@ def _is_ahead(finding: Finding) -> bool:
 
 
 def _stages_of(case: Case) -> list[Stage]:
-    """The stages that can hold the job. The checks of the others are not even imported."""
+    """The stages that can block the job. The checks of other stages are not even imported."""
     state, job = case.state, case.job
     if state.observed is not None or state.read_objects:
         return list(Stage)
@@ -80,7 +80,7 @@ def _stages_of(case: Case) -> list[Stage]:
 
 
 def _nothing_found(case: Case) -> Finding:
-    """For what has not started, although no check finds what holds it."""
+    """For a job that has not started, although no check finds a blocking cause."""
     unit = case.unit
     stands = "it has no Pods" if unit is None else unit.logged.note
     return Finding(

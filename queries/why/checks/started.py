@@ -18,13 +18,13 @@ from ganger.live.reporters.kubelet import ContainerReport, containers_in
 from ganger.queries.why.case.case import Case
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
-"""What holds Pods at these stages does not count once a gang has its minimum."""
+"""What blocks Pods at these stages does not count once a gang has its minimum."""
 _NOT_BEGUN: Final = (Progress.WAITS, Progress.WAITS_FOR_READY)
 _CANNOT_TELL: Final = ("queue.sentElsewhere", "controller.podsNotRead", "controller.noPods")
 
 
 def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
-    """Whether enough Pods run, and no stage holds the job; None if ganger cannot tell."""
+    """Whether enough Pods run, and no stage blocks the job; None if ganger cannot tell."""
     job = case.job
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.has_ended:
@@ -35,8 +35,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return True
     if any(each.code in _CANNOT_TELL for each in findings):
         return None
-    holding = {finding.stage for finding in findings if finding.is_blocking}
-    if not holding.issubset(_OF_SOME_PODS):
+    blocking = {finding.stage for finding in findings if finding.is_blocking}
+    if not blocking.issubset(_OF_SOME_PODS):
         return False
     if facts is not None and case.forked_at is None:
         if facts.says(*_NOT_BEGUN):
@@ -44,8 +44,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         if facts.says(Progress.RUNS) and not facts.roles:
             return True  # on the Pods of another job
     if job.pods and all(pod.phase == "Succeeded" for pod in job.pods) and not job.missing:
-        return Stage.CREATION not in holding
-    if holding and not (job.needed or _is_gang(case)):
+        return Stage.CREATION not in blocking
+    if blocking and not (job.needed or _is_gang(case)):
         return False
     if case.once(enough_run):
         return True

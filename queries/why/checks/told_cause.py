@@ -61,7 +61,7 @@ def _told(stage: Stage, summary: Phrase, clause: Phrase) -> Finding:
         summary=summary,
         clauses=(clause,),
         remedies=(Remedy(kind="readWarning", phrase=("remove the cause that the message names",)),),
-        held_by_others=None,
+        is_used_by_others=None,
     )
 
 

@@ -179,7 +179,7 @@ def _with_victims(remedy: Remedy, after: Case) -> Remedy:
 
 
 def _without_useless(finding: Finding) -> Finding:
-    """Drop the remedies after which a queue still holds the job, if another one gets it through."""
+    """Drop the remedies after which the job still waits in a queue, if another remedy gets it admitted."""
     useful = tuple(each for each in finding.remedies if each.remains != finding.summary)
     has_better = finding.stage is Stage.QUEUE and any(each.proved or each.remains for each in useful)
     return replace(finding, remedies=useful) if has_better else finding

@@ -1,4 +1,4 @@
-"""An observed cluster as it would be if another system let a gang go on that it holds.
+"""An observed cluster as it would be if another system admitted a gang that it keeps waiting.
 
 Some systems create the Pods of a gang only then, others keep them from being scheduled with a gate. Whether
 there is room for the gang can be asked all the same.

@@ -90,7 +90,7 @@ class SharedCopy:
 class DryRunScheduler:
     """What ganger decides about one Pod or group, at the time `now` or before.
 
-    With `admitted` it is taken as admitted by a system that holds it. With `single` its Pods need not wait
+    With `admitted` it is taken as admitted by the system that queues it. With `single` its Pods need not wait
     for each other. `made` has the manifests of a State that is a copy. `shared` is for questions about many
     jobs: with it, neither a copy nor a past State is made for a refusal.
     """

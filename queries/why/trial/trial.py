@@ -114,7 +114,7 @@ class Trial:
         return plain
 
     def decide(self, entity: Entity) -> Decision:
-        """Try `entity` of `state`, which nothing holds. Nothing changes.
+        """Try `entity` of `state`, which nothing gates. Nothing changes.
 
         The attempt has all its findings, also where a log would only refer to an earlier one.
         """

@@ -1,4 +1,4 @@
-"""The limits of what ganger knows about room for a gang that another system holds."""
+"""The limits of what ganger knows about the capacity for a gang that another system keeps waiting."""
 
 from typing import Final
 

@@ -38,7 +38,6 @@ TORCH = {"Master": {"template": TEMPLATE}, "Worker": replicas(4)}
 AFTER_DATA = [{"name": "data", "status": "Complete"}]
 
 
-@pytest.mark.sampled(every=3)
 @pytest.mark.parametrize(
     ("top", "needed", "missing"),
     [

@@ -1,4 +1,4 @@
-"""A scheduler holds the first Pods of a gang for others, which are made only after those are placed."""
+"""A gang's first Pods wait for later Pods, which are created only after the first Pods are placed."""
 
 from collections import Counter
 from collections.abc import Iterator

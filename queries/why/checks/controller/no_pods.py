@@ -49,7 +49,7 @@ class NoPodsCheck(Check):
                 if top.facts.suspended
                 else ("the status of ", top.ref, " does not tell ganger whether it wants a new Pod"),
             ),
-            said=None if top.facts.word is None else top.facts.word.said,
+            said=None if top.facts.operator_status is None else top.facts.operator_status.said,
             not_judged=(top.ref.kind,),
             remedies=(look_at(top, "read its status"),),
         )

@@ -23,9 +23,9 @@ class OperatorStatusCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         facts = top_facts(case)
-        if facts is None or facts.word is None or facts.has_ended or facts.suspended:
+        if facts is None or facts.operator_status is None or facts.has_ended or facts.suspended:
             return
-        word = facts.word
+        word = facts.operator_status
         if word.progress is Progress.WAITS:
             yield _waits(case, word)
         elif word.progress is Progress.WAITS_FOR_READY:

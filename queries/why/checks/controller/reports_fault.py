@@ -25,8 +25,10 @@ class ReportsFaultCheck(Check):
         parts = [part for part in case.job.parts if is_general(part)]
         for part in parts:
             facts = None if part is case.job.parts[0] else part.facts
-            if facts is not None and facts.word is not None and facts.says(Progress.WAITS):
-                yield _fault(part, (part.ref, f": {facts.word.meaning}"), facts.word.said)
+            if facts is not None and facts.operator_status is not None and facts.says(Progress.WAITS):
+                yield _fault(
+                    part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
+                )
                 return
         if (warning := current_warning(case, parts)) is not None and not case.once(enough_run):
             said, part = warning

@@ -13,7 +13,7 @@ from ganger.queries.why.checks.started import enough_run
 
 
 class WarnsCheck(Check):
-    """The warning may be harmless or over, so it comes after all that holds the Pods."""
+    """The warning may be harmless or over, so it comes after all causes that block the Pods."""
 
     codes = ("controller.warns", "controller.note")
 

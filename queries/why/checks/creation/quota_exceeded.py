@@ -193,7 +193,7 @@ def _finding(
     waits = tuple(_wait(case, gaps, uses, users))
     objection = Objection(tuple(clauses), (_raise(gaps), *waits))
     finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
-    finding = replace(finding, held_by_others=any(each.kind == "waitForJobs" for each in waits))
+    finding = replace(finding, is_used_by_others=any(each.kind == "waitForJobs" for each in waits))
     if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
         return finding
     leaving = ("Pods that are being deleted will free enough",)
@@ -210,7 +210,7 @@ def _reported(case: Case, refusal: CreationRefusal) -> Finding:
         kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
     finding = refused(case, _CODE, None, [Objection(clauses, (remedy,))], refusal)
-    return replace(finding, held_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
+    return replace(finding, is_used_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
 
 
 def _ref(case: Case, name: str) -> Ref:

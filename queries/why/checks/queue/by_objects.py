@@ -1,4 +1,4 @@
-"""Whether the objects show that a Queue of Volcano or KAI holds a job. Guesses at that are left out then."""
+"""Whether the objects show that a Queue of Volcano or KAI blocks a job. If so, guesses are left out."""
 
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.phrase import Phrase
@@ -6,12 +6,12 @@ from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
 
 
-def is_held_by_gang_queue(case: Case) -> bool:
+def is_blocked_by_gang_queue(case: Case) -> bool:
     if not case.state.read_objects:
         return False
     from ganger.queries.why.checks.queue import kai, volcano
 
-    return volcano.CHECK.holds(case) or kai.CHECK.holds(case)
+    return volcano.CHECK.blocks(case) or kai.CHECK.blocks(case)
 
 
 def passes_gang_queue(case: Case) -> bool:
@@ -23,7 +23,7 @@ def passes_gang_queue(case: Case) -> bool:
 
     if not CHECK.applies(case) or CHECK.gang_of(case) is None or CHECK.run(case):
         return False
-    return CHECK.holds(before) or CauseKind.QUOTA not in causes_in(before.unit.reported.messages)
+    return CHECK.blocks(before) or CauseKind.QUOTA not in causes_in(before.unit.reported.messages)
 
 
 def borrowed_by_other_queues(case: Case) -> tuple[Phrase, ...]:

@@ -1,4 +1,4 @@
-"""A gang that a Queue of Volcano or KAI holds, judged by the objects.
+"""A gang that a Queue of Volcano or KAI keeps waiting, as the objects show.
 
 The configuration of their schedulers is not in the objects. So a finding says what it assumes. The
 remedies for Volcano have no edits: they are never called tested.
@@ -46,8 +46,8 @@ class GangQueueCheck(Check):
     def run(self, case: Case) -> list[Finding]:
         return case.once(self._findings)
 
-    def holds(self, case: Case) -> bool:
-        """Whether the objects show why its queue holds the job."""
+    def blocks(self, case: Case) -> bool:
+        """Whether the objects show why its queue keeps the job waiting."""
         return self.applies(case) and any(each.is_blocking for each in self.run(case))
 
     @abstractmethod
@@ -151,7 +151,7 @@ class GangQueueCheck(Check):
                 summary=(f"{self.reader.system} keeps it waiting",),
                 clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
                 remedies=tuple(remedies),
-                held_by_others=any(each.kind == "wait" for each in remedies),
+                is_used_by_others=any(each.kind == "wait" for each in remedies),
             )
 
     def _without_abandoned(self, holders: Sequence[tuple[QueuedGang, int]], lacking: int) -> Iterator[Remedy]:

@@ -1,4 +1,4 @@
-"""A gang that Kueue, Volcano or KAI holds, as far as their messages tell."""
+"""A gang that Kueue, Volcano or KAI keeps waiting, as far as their messages tell."""
 
 from collections.abc import Iterator
 
@@ -17,7 +17,7 @@ from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.by_objects import (
     borrowed_by_other_queues,
-    is_held_by_gang_queue,
+    is_blocked_by_gang_queue,
     passes_gang_queue,
 )
 
@@ -27,7 +27,7 @@ class HeldByQueue(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.is_logged or is_held_by_gang_queue(case) or passes_gang_queue(case):
+        if unit is None or unit.is_logged or is_blocked_by_gang_queue(case) or passes_gang_queue(case):
             return
         if (queued := queued_workload(case)) is not None and queued.explains_hold:
             return
@@ -52,7 +52,7 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
         return _finding(unit, system, "deactivated", to_do)
     if _blames_quota(unit):
         return _over_quota(unit, system)
-    if unit.reported.is_held_for_room:
+    if unit.reported.waits_for_capacity:
         found = _finding(
             unit, system, "notAdmitted", f"{name} found too little free capacity in the cluster", Effect.WAITS
         )
@@ -61,7 +61,7 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(_finding(unit, system, "notAdmitted", why), summary=("it has too few Pods",))
-    return replace(_finding(unit, system, "notAdmitted", why), held_by_others=None)
+    return replace(_finding(unit, system, "notAdmitted", why), is_used_by_others=None)
 
 
 def _outside_of_slices(case: Case, unit: SchedulingUnit) -> Finding | None:
@@ -102,10 +102,10 @@ def _blames_quota(unit: SchedulingUnit) -> bool:
 def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:
     found = _finding(unit, system, "quotaExceeded", f"{system.system} says that its queue lacks quota")
     if not (lacking := missing_quota(_message(unit))):
-        return replace(found, held_by_others=True)
+        return replace(found, is_used_by_others=True)
     return replace(
         found,
-        held_by_others=any(each.quota is None for each in lacking),
+        is_used_by_others=any(each.quota is None for each in lacking),
         summary=("its queue lacks quota",),
         clauses=tuple((clause,) for clause in quota_clauses(lacking)),
         remedies=tuple(Remedy(kind="raiseQuota", phrase=(each,)) for each in quota_remedies(lacking)),

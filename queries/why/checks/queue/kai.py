@@ -1,4 +1,4 @@
-"""A gang that a Queue of KAI holds."""
+"""A gang that a Queue of KAI keeps waiting."""
 
 from collections.abc import Iterator
 

@@ -244,7 +244,7 @@ def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> F
         summary=(f"KAI may not reclaim resources for it {when}".strip(),),
         clauses=tuple(clauses),
         remedies=tuple(remedies),
-        held_by_others=True,
+        is_used_by_others=True,
     )
 
 

@@ -1,4 +1,4 @@
-"""A gang that a Queue of Volcano holds."""
+"""A gang that a Queue of Volcano keeps waiting."""
 
 import shlex
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ class VolcanoQueueCheck(GangQueueCheck):
         overruns = volcano_overruns(tree, gang)
         if not overruns and case.unit is not None and case.unit.standing is Standing.FITS:
             overruns = list(share_overruns(tree, gang))  # without room, the share only repeats that
-        if not overruns and case.unit is not None and case.unit.reported.is_held_for_room:
+        if not overruns and case.unit is not None and case.unit.reported.waits_for_capacity:
             overruns = sorted(overcommit_overruns(tree, gang), key=lambda each: scarce_first(each.resource))[
                 :1
             ]

@@ -1,4 +1,4 @@
-"""Half-started jobs, each of which holds what another one needs.
+"""Half-started jobs, each of which uses what another of them needs.
 
 The test is that of the banker's algorithm. Whatever is not half-started is taken to end some day. So is each
 job that could then get all its Pods. The jobs that are left can never complete.
@@ -46,7 +46,9 @@ class Deadlock(Check):
         stuck = _never_complete(room, [job, *others]) if others else []
         if not stuck or stuck[0] is not job or any(answer.coming for _, answer in scale_up_answers(case)):
             return
-        rivals = [each for each in stuck[1:] if _is_held_by(room, job, each) and _is_held_by(room, each, job)]
+        rivals = [
+            each for each in stuck[1:] if _is_blocked_by(room, job, each) and _is_blocked_by(room, each, job)
+        ]
         rivals.sort(key=lambda each: (len(each.bound), each.ref))
         victims = _way_out(room, job, rivals)
         if not victims or _can_preempt([job, *rivals]):
@@ -118,7 +120,7 @@ def _never_complete(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
     return jobs
 
 
-def _is_held_by(room: FreeRoom, job: JobView, holder: JobView) -> bool:
+def _is_blocked_by(room: FreeRoom, job: JobView, holder: JobView) -> bool:
     """Whether `holder` has, on a node that `job` could use, a resource that `job` is short of."""
     nodes = {node for pod in {pod.spec: pod for pod in job.pending}.values() for node in room.nodes_for(pod)}
     wanted = {name for pod in job.pending for name, _ in pod.spec.shape.requests}

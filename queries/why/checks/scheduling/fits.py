@@ -14,7 +14,7 @@ from ganger.queries.why.case.dry_run import Doubt
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
+from ganger.queries.why.checks.queue.by_objects import is_blocked_by_gang_queue
 from ganger.queries.why.checks.scheduling.placement_words import its_pods
 
 
@@ -28,7 +28,7 @@ class FitsOrNotJudged(Check):
         if unit.standing is Standing.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
             is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
-            if not (is_untried or unit.reported.names_held_room or is_held_by_gang_queue(case)):
+            if not (is_untried or unit.reported.names_held_room or is_blocked_by_gang_queue(case)):
                 yield _fits(case, unit)
         elif unit.standing is Standing.UNKNOWN and unit.dry_run.unread is not None:
             yield _cannot_tell(case, unit, unit.dry_run.unread)

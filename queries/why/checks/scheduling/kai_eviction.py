@@ -46,7 +46,7 @@ class KaiEviction(Check):
                 summary=("KAI evicted its Pods", *_for_whom(case, eviction), f" at {rfc3339(said.last)}"),
                 clauses=((why or "its Event says why",),),
                 said=said,
-                held_by_others=True,
+                is_used_by_others=True,
             )
             return
 

@@ -57,7 +57,7 @@ class KeptOff(Check):
             summary=_kept_off(case) if is_cause else ("some nodes are reserved for another gang",),
             clauses=tuple(clauses),
             objects=tuple(Ref("Node", "", node) for _, nodes in taken[:_SAID] for node in nodes[:_SAID]),
-            held_by_others=True,
+            is_used_by_others=True,
         )
 
 
@@ -105,7 +105,7 @@ def _as_reported(case: Case) -> Iterator[Finding]:
                 ("`ganger why` on its store names that job",),
             ),
             said=unit.reported.said,
-            held_by_others=True,
+            is_used_by_others=True,
         )
 
 

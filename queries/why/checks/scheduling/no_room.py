@@ -66,10 +66,10 @@ class NoRoom(Check):
             clauses=clauses,
             said=unit.reported.said,
             agrees=None if unit.is_logged else unit.dry_run.agrees,
-            held_by_others=_is_held_by_others(unit, never=never),
+            is_used_by_others=_is_used_by_others(unit, never=never),
             never=never and status is Effect.BLOCKS,
         )
-        if found.held_by_others and status is Effect.BLOCKS:
+        if found.is_used_by_others and status is Effect.BLOCKS:
             found = replace(found, remedies=(*if_policy_gpu(unit), *_for_part_of_gpu(unit)))
         found = _with_followers(unit, found)
         yield about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
@@ -115,7 +115,7 @@ def _preempts(unit: SchedulingUnit) -> bool:
     return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
 
 
-def _is_held_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
+def _is_used_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
     cause = unit.analysis.cause
     if cause is None or cause.kind is CauseKind.PLUGIN:
         return None
@@ -146,7 +146,7 @@ def _with_followers(unit: SchedulingUnit, found: Finding) -> Finding:
         found,
         summary=("its leader and the Pods that follow it do not fit",),
         clauses=(*found.clauses, (f"this counts {followers} to be created once the leader has a node",)),
-        held_by_others=could_fit or (None if has_places else False),
+        is_used_by_others=could_fit or (None if has_places else False),
     )
 
 

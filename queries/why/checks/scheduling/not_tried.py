@@ -45,7 +45,7 @@ class NotTried(Check):
             )
         elif unit.standing is Standing.DONE and not case.job.parts and not case.job.pods:
             yield from _without_pods(case, unit)
-        elif unit.standing is Standing.HELD and unit.group is not None:
+        elif unit.standing is Standing.NOT_ADMITTED and unit.group is not None:
             quorum = unit.logged.quorum
             if quorum is not None and quorum.created and missing_below(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
@@ -88,7 +88,7 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
         summary = its_pods(case, gated or waiting, "has scheduling gates", "have scheduling gates")
         whole = () if entity.is_pod else ((stands,),)
         found = _finding(unit, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
-        return replace(found, held_by_others=None)
+        return replace(found, is_used_by_others=None)
     cause = unit.logged.cause
     below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:

@@ -133,7 +133,7 @@ def _finding(cause: str, summary: str, *clauses: Phrase) -> Finding:
         summary=(summary,),
         clauses=clauses,
         results_from=("binding.failed", "binding.short"),
-        held_by_others=True,
+        is_used_by_others=True,
         topic=Topic.NOTE if cause == "roomKept" else None,
     )
 

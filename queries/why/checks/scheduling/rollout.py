@@ -88,7 +88,7 @@ class Rollout(Check):
             summary=(summary,),
             clauses=((why,), stay),
             remedies=tuple(remedies),
-            held_by_others=None,
+            is_used_by_others=None,
         )
 
 

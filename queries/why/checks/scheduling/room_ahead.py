@@ -39,7 +39,7 @@ class RoomAhead(Check):
         if case.shared is None:
             return True
         unit = case.unit
-        return unit.reported.is_held_for_room if unit and unit.reported.holder else not case.job.missing
+        return unit.reported.waits_for_capacity if unit and unit.reported.holder else not case.job.missing
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit, job = case.unit, case.job
@@ -47,7 +47,7 @@ class RoomAhead(Check):
         if unit is not None and unit.reported.holder is not None and unit.group is not None:
             if unit.is_fork or (unit.dry_run.opinion is None and job.missing) or _kueue_changes_room(case):
                 yield from _if_planned(
-                    case, Effect.BLOCKS if unit.reported.is_held_for_room else Effect.WOULD_BLOCK
+                    case, Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
                 )
             else:
                 yield from _if_admitted(unit, unit.reported.holder)
@@ -103,7 +103,7 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
 
 
 def _if_never(found: Finding, never: bool) -> Finding:
-    return replace(found, never=never, held_by_others=not never)
+    return replace(found, never=never, is_used_by_others=not never)
 
 
 def _kueue_changes_room(case: Case) -> bool:
@@ -123,13 +123,13 @@ def _flavors(case: Case) -> Iterator[Phrase]:
 
 
 def _if_admitted(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
-    """The room for a gang that `system` holds. The lack of it is the cause if `system` says so, too."""
+    """Whether a gang fits that `system` keeps waiting. If not, that is the cause if `system` agrees."""
     cluster, state, group, quorum = unit.cluster, unit.state, unit.group, unit.logged.quorum
     assert group is not None
     if quorum is None or (quorum.created and missing_below(state, group)):
         return
     opinion = unit.dry_run.opinion
-    status = Effect.BLOCKS if unit.reported.is_held_for_room else Effect.WOULD_BLOCK
+    status = Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
     if unknown := why_unknown(cluster, state, group, opinion):
         yield _cannot_tell(unknown)
     elif opinion is None:
@@ -184,7 +184,7 @@ def _by_preemption(victims: int, then: str, status: Effect) -> Finding:
         status=status,
         summary=("there is room only after a preemption",),
         clauses=((f"it would fit after evicting {so_many(victims, 'Pod')} of lower priority{then}",),),
-        held_by_others=True,
+        is_used_by_others=True,
     )
 
 
@@ -196,7 +196,7 @@ def _cannot_tell(why: str, names: tuple[str, ...] = ()) -> Finding:
 
 def _room(status: Effect, summary: str, *clauses: Phrase) -> Finding:
     return Finding(
-        code="scheduling.room", status=status, summary=(summary,), clauses=clauses, held_by_others=True
+        code="scheduling.room", status=status, summary=(summary,), clauses=clauses, is_used_by_others=True
     )
 
 

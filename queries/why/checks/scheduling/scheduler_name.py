@@ -23,7 +23,7 @@ from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.node_health import is_running, reading_log
 from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.queue.by_objects import is_held_by_gang_queue
+from ganger.queries.why.checks.queue.by_objects import is_blocked_by_gang_queue
 from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
 
 _PATIENCE_US: Final = 300 * SECOND
@@ -146,7 +146,7 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     if any(each.by == name or "Bind" in each.reason for each in said):  # a binder acts on its choice
         return True
     # Volcano says nothing of a gang whose Queue is missing, and KAI nothing once it has chosen nodes.
-    if is_held_by_gang_queue(case) or is_with_binder(case):
+    if is_blocked_by_gang_queue(case) or is_with_binder(case):
         return True
     # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
     if any(group.foreign or group.condition for group in job.groups) and (

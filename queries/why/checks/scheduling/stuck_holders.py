@@ -1,4 +1,4 @@
-"""The room that the Pods need is held by Pods which were deleted, and do not end."""
+"""The capacity that the Pods need is used by Pods which were deleted, and do not end."""
 
 from collections.abc import Iterator
 

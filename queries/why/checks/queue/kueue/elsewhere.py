@@ -32,12 +32,12 @@ class WorkloadElsewhereCheck(Check):
                 summary=("it has ended",),
                 clauses=((f"its Workload finished{when} ({end.get('reason') or 'no reason is given'})",),),
             )
-        elif (cluster := worker_cluster(workload)) and top and top.word and runs_elsewhere(case):
+        elif (cluster := worker_cluster(workload)) and top and top.operator_status and runs_elsewhere(case):
             yield Finding(
                 code="queue.sentElsewhere",
                 status=Effect.CLEARED,
                 summary=(f"MultiKueue runs it in the cluster {cluster}",),
-                clauses=((top.word.meaning,),),
+                clauses=((top.operator_status.meaning,),),
                 topic=Topic.NOTE,
             )
         elif cluster:

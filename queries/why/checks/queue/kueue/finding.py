@@ -33,7 +33,7 @@ def kueue_finding(
     remedies: Iterable[Remedy] = (),
     status: Effect | None = None,
     *,
-    held_by_others: bool = False,
+    is_used_by_others: bool = False,
 ) -> Finding:
     """It `agrees` if Kueue refuses it, too, and both or neither blame the quota."""
     said = queued.said
@@ -46,5 +46,5 @@ def kueue_finding(
         said=said,
         agrees=is_same or None,
         remedies=tuple(remedies),
-        held_by_others=held_by_others,
+        is_used_by_others=is_used_by_others,
     )

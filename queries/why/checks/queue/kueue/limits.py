@@ -1,4 +1,4 @@
-"""No flavor of its queue has the quota: which limit binds, who holds the quota, and why they keep it."""
+"""No flavor of its queue has the quota: which limit binds, which jobs use the quota, and why they keep it."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -53,11 +53,15 @@ class QueueLimitsCheck(Check):
             "quotaExceeded" if short_flavors else "noFlavor",
             list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
             remedies,
-            held_by_others=any(all(each.request <= each.most for each in short) for short in short_flavors),
+            is_used_by_others=any(
+                all(each.request <= each.most for each in short) for short in short_flavors
+            ),
         )
         # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
-        yield replace(found_short, never=is_plain and bool(short_flavors) and not found_short.held_by_others)
+        yield replace(
+            found_short, never=is_plain and bool(short_flavors) and not found_short.is_used_by_others
+        )
 
 
 def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:

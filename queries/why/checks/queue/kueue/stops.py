@@ -117,7 +117,7 @@ def _kept_out(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         why = f"it has the annotation {ADMISSION_GATES}{names}"
         then = "find out why the controller that the annotation names has not removed it"
     found = kueue_finding(queued, "keptOut", [(why,)], [Remedy(kind="liftHold", phrase=(then,))])
-    return replace(found, held_by_others=None)
+    return replace(found, is_used_by_others=None)
 
 
 def _backoff(queued: QueuedWorkload) -> Iterator[Phrase]:

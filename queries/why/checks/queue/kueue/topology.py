@@ -40,7 +40,7 @@ class QueueTopologyCheck(Check):
             if len(sets) == 1 and (smaller := fewer_pods(case, by=pods.count - room)):
                 remedies.append(smaller)
         together = ("its pod sets do not fit together into the topology of their flavors",)
-        yield kueue_finding(queued, "topology", clauses or [together], remedies, held_by_others=True)
+        yield kueue_finding(queued, "topology", clauses or [together], remedies, is_used_by_others=True)
 
 
 CHECK = QueueTopologyCheck()

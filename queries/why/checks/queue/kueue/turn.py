@@ -30,14 +30,14 @@ class QueueTurnCheck(Check):
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
-            yield kueue_finding(queued, "behindAnother", clauses, remedies, held_by_others=True)
+            yield kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=True)
         for key in queued.admission.blocked_by[:_NAMED]:
             head = queued.objects.workloads[key]
             name = queued.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
             if queued.objects.cluster_queues[name].queueing_strategy != "StrictFIFO":
                 first = (queued.job_of(key), f" of ClusterQueue {name} comes first, and takes the quota")
                 yield kueue_finding(
-                    queued, "behindAnother", [first], other_queues(queued), held_by_others=True
+                    queued, "behindAnother", [first], other_queues(queued), is_used_by_others=True
                 )
                 continue
             clauses = [
@@ -48,7 +48,7 @@ class QueueTurnCheck(Check):
                 policy(name, "queueingStrategy", "BestEffortFIFO"),
                 policy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
-            yield kueue_finding(queued, "borrowingBlocked", clauses, remedies, held_by_others=True)
+            yield kueue_finding(queued, "borrowingBlocked", clauses, remedies, is_used_by_others=True)
 
 
 CHECK = QueueTurnCheck()

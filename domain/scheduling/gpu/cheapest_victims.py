@@ -1,8 +1,9 @@
-"""The fewest victims: choose the victims first, and then the nodes.
+"""The cheapest victims: choose the victims first, and then the nodes.
 
 Sets of victims are compared by their `Cost`. The best set is too costly to find, so the search has steps:
 
-1. The goal is to place the Pods that fit once all units are removed. A Pod left over would evict again later.
+1. The goal is to place all Pods that fit once all units are removed. A Pod that stayed Pending would cause a
+   second preemption.
 2. A pool has the units up to some priority. Pools are tried from the lowest on, until no budget is violated.
 3. `victim_plan` proposes victims by resources. If the filters refuse that plan, the whole pool is taken.
 4. Victims are spared, the most costly first, until none can be. The preemptor may move to other nodes.
@@ -57,8 +58,10 @@ class NodeWithCost(NodeWithVictims, frozen=True):
 
 
 def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimChoice:
+    """The cheapest victims that the search finds for `group`, and the nodes to nominate."""
+
     def attempt(usage: NodeUsage) -> Sequence[Placed]:
-        outcome = group.again(usage).outcome
+        outcome = group.try_again(usage).outcome
         return () if outcome is None else outcome.placed
 
     goal = group.rerun.outcome
@@ -72,12 +75,12 @@ def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimCh
         if search.accept(planner.victims(goal.branch, pool)):
             search.spare_each()
         elif search.accept(pool):
-            search.spare_in_halves(costs.dearest_first(pool[len(costs.terminating) :]))
+            search.spare_in_halves(costs.most_costly_first(pool[len(costs.terminating) :]))
             search.spare_each()
         else:
             continue
         found.append((costs.cost(search.victims), sorted(search.victims), search.placed))
-        if not found[-1][0].broken:
+        if not found[-1][0].violations:
             break
     _, victims, placed = min(found, key=lambda each: each[:2])
     return VictimChoice(costs.by_importance(victims), {each.pod.key: each.node for each in placed})
@@ -86,23 +89,24 @@ def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimCh
 def nodes_for_pod(
     policy: Policy, entity: Entity, units: Units, nodes: frozenset[str], now: int
 ) -> Candidates:
+    """Each node among `nodes` on which a single Pod fits by preemption, with its cheapest victims."""
     costs = VictimCosts(policy.state, units, now)
     numbers = {unit.name: number for number, unit in enumerate(costs.units)}
 
-    def dearest_first(some: Collection[DisruptionUnit]) -> list[DisruptionUnit]:
-        return [costs.units[each] for each in costs.dearest_first([numbers[unit.name] for unit in some])]
+    def most_costly_first(some: Collection[DisruptionUnit]) -> list[DisruptionUnit]:
+        return [costs.units[each] for each in costs.most_costly_first([numbers[unit.name] for unit in some])]
 
     def candidate(node: str, victims: set[int]) -> NodeWithCost:
         cost = costs.cost(victims)
-        return NodeWithCost(node, costs.by_importance(victims), cost.broken, cost)
+        return NodeWithCost(node, costs.by_importance(victims), cost.violations, cost)
 
     best: dict[str, NodeWithCost] = {}
     refusals = Counter[str]()
     # 1. Find the cheapest victims on each node. A node is settled once its victims violate no budget.
     for pool in costs.pools():
-        unsettled = nodes - {node for node, each in best.items() if not each.broken}
+        unsettled = nodes - {node for node, each in best.items() if not each.violations}
         on_node = units_by_node([costs.units[each] for each in pool], unsettled)
-        found, refusals = candidates_for_pod(policy, entity, on_node, now, dearest_first)
+        found, refusals = candidates_for_pod(policy, entity, on_node, now, most_costly_first)
         for each in found:
             new = candidate(each.node, costs.with_whole_gangs([numbers[unit.name] for unit in each.victims]))
             best[new.node] = min(best.get(new.node, new), new, key=NodeWithCost.order)
@@ -125,7 +129,10 @@ def nodes_for_pod(
 
 
 class _Search:
-    """The current `victims`. Without them, an `attempt` has `placed` Pods with the shapes of `goal`."""
+    """The search's current `victims`, and where the preemptor's Pods are `placed` once the victims are gone.
+
+    `attempt` places the preemptor in a node usage. It must place Pods with all the shapes of `goal`.
+    """
 
     def __init__(
         self,
@@ -178,11 +185,11 @@ class _Search:
         costs, before = self._costs, None
         while before != self.victims:
             before = self.victims
-            gangs = {member: members for members in costs.fallen_gangs(before) for member in members}
-            for victim in costs.dearest_first(before.difference(costs.terminating)):
+            gangs = {member: members for members in costs.gangs_below_minimum(before) for member in members}
+            for victim in costs.most_costly_first(before.difference(costs.terminating)):
                 members = gangs.get(victim, [victim])
                 if victim == members[0] and not self._spare(members) and len(members) > 1:
-                    # The members on the preemptor's nodes may be few enough for their gang to go on.
+                    # The gang may keep its minimum if it loses only its members on the preemptor's nodes.
                     nodes = {each.node for each in self.placed}
                     self._spare([each for each in members if not costs.units[each].is_on(nodes)])
         # Terminating Pods cost nothing, but the preemptor should wait only for those that are in its way.

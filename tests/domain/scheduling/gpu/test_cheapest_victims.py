@@ -7,7 +7,7 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu import fewest_victims
+from ganger.domain.scheduling.gpu import cheapest_victims
 from ganger.testing.manifests import budget, composite, node, priority_class, within
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
@@ -85,7 +85,7 @@ def test_nothing_is_evicted_where_terminating_pods_make_room(pods):
 
 
 def test_a_search_without_attempts_left_spares_around_the_preemptor(monkeypatch):
-    monkeypatch.setattr(fewest_victims, "_MOST_PLACEMENTS", 0)
+    monkeypatch.setattr(cheapest_victims, "_MOST_PLACEMENTS", 0)
     hosts = [node(f"n{n}", gpu=8, labels={HOST: f"n{n}"}) for n in range(4)]
     cluster = GpuCluster(*hosts).submit(*(running(f"j{n}", 1, [n], labels={"app": "a"}) for n in range(4)))
     assert len(victims_of(cluster, job("vip", 5, 2, affinity=apart_from("a"), **HIGH))) == 2
