@@ -16,7 +16,9 @@ export PIP_REQUIRE_HASHES := 0
 export PIP_REQUIRE_VIRTUALENV := 0
 export PIP_USER := 0
 
-PYTHON := python3.13 python3.12 python3.11 python3 python
+# The system's Python comes first. Distributions optimize their builds; pyenv does not, and is a quarter slower.
+VERSIONS := python3.13 python3.12 python3.11
+PYTHON := $(addprefix /usr/bin/,$(VERSIONS)) $(VERSIONS) python3 python
 VENV_PYTHON := .venv/bin/python
 INSTALL := $(VENV_PYTHON) -m pip install --quiet
 PYTEST := $(VENV_PYTHON) -m pytest --numprocesses=auto --dist=worksteal
@@ -83,7 +85,8 @@ ifneq "$(PLACE)" "$(CURDIR)"
 endif
 .venv/place:
 	@for python in $(PYTHON); do \
-	  "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && found="$$python" && break; \
+	  "$$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null || continue; \
+	  found="$$python"; "$$python" -c 'import ensurepip, venv' 2>/dev/null && break; \
 	done; \
 	test -n "$$found" || { \
 	  echo 'ganger needs Python 3.11 or newer: none of "$(PYTHON)" is. make PYTHON=... names another.' >&2; exit 1; }; \
