@@ -17,7 +17,7 @@ from ganger.domain.log.events import ObjectObserved, VerdictObserved
 from ganger.store.log import EventLog
 
 _NOTHING: Final = msgspec.Raw(b"")
-_FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?:[^"\\]++|\\.)*+")')
+_FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?>(?:[^"\\]++|\\.)*)")')
 _NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
 _OF_KUBELET: Final = re.compile(rb'"by":"kubelet"|"kind":"PodStatus"')
 _MISSING_HERE: Final = re.compile(rb'(?:configmap|secret) \\"([\w.-]+)\\" not found')

@@ -19,7 +19,7 @@ _HARMLESS: Final = frozenset({
 _SCHEME: Final = re.compile(r"\s*([A-Za-z][\w+.-]*://|postgres[\w+]*:/?)")
 _PARAMETER: Final = re.compile(r"(?:^|(?<=[\s?&;#,'\"]))([\w%.-]+)\s*=|(?i:password|token|secret)\s*=")
 _NO_PARAMETER: Final = re.compile(r"[?&#](?![\w%.-]+=|$)")
-_NO_PORT: Final = re.compile(r"(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*+:(?![/?]|$)")
+_NO_PORT: Final = re.compile(r"(?>(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*):(?![/?]|$)")
 
 
 def shown(location: str) -> str:

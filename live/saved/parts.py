@@ -15,7 +15,7 @@ from ganger.live.saved.messages import MESSAGE, message_at
 from ganger.live.saved.unreadable import CUT
 from ganger.store.files.compression import MOST_WHOLE
 
-_BLANK: Final = re.compile(rb"(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*+")
+_BLANK: Final = re.compile(rb"(?>(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*)")
 _MARKER: Final = re.compile(rb"(?:---|\.\.\.)(?=\s|\Z)[ \t]*")
 _JSON: Final = re.compile(rb"[ \t]*(?=[\[{])")
 _TOP: Final = re.compile(

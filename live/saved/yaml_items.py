@@ -43,7 +43,7 @@ _BLOCK_OF_TEXT: Final = re.compile(rb"\n( *)[\w./-]+: \|[-+]?(?:\n\1 .*)+")
 _MOST_BRACKETS: Final = 90
 _NULL_FIELD: Final = re.compile(rb',"\w+":null|(?<=\{)"\w+":null,?')
 
-_ENV: Final = re.compile(rb"\n    [- ] env:(\n      - .*+(?:\n      [- ] .*+)*+)(?=\n *[\w-])")
+_ENV: Final = re.compile(rb"\n    [- ] env:(\n      - .*+(?>(?:\n      [- ] .*+)*))(?=\n *[\w-])")
 """The variables of a container, where kubectl prints them for a Pod in a list."""
 
 _RECENT: Final = 64

@@ -132,6 +132,12 @@ def test_nothing_private_or_of_one_machine_is_named() -> None:
     assert named == []
 
 
+def test_no_regular_expression_repeats_a_group_possessively() -> None:
+    """Python 3.11.2, that of Debian 12, matches such a repeat wrongly. `(?>(?:…)*)` means the same."""
+    repeat = re.compile(r"(?<![(\\])\)[*+?]\+")
+    assert [path.name for path in _ours() if path.suffix == ".py" and repeat.search(path.read_text())] == []
+
+
 def test_each_decision_has_a_number_of_its_own() -> None:
     numbers = [match[1] for path in DECISIONS if (match := re.match(r"(\d{4})-[a-z0-9-]+\.md$", path.name))]
     assert len(set(numbers)) == len(DECISIONS)
