@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli.console import note
+from ganger.domain.errors import Expired
 from ganger.queries.times.written_times import AGE, local_time
 
 if TYPE_CHECKING:
@@ -86,9 +87,16 @@ def moment_of(
     if text is None:
         return None
     from ganger.queries.times import moments
+    from ganger.worker.listed_cluster import ListedCluster
 
-    with _as_usage_error(text, option):
-        return moments.moment_of(cluster, text, may_precede=may_precede)
+    try:
+        with _as_usage_error(text, option):
+            return moments.moment_of(cluster, text, may_precede=may_precede)
+    except Expired as error:
+        if not isinstance(cluster, ListedCluster):
+            raise
+        way = "for earlier times, run `ganger` without -f or --context on the store of `ganger record`"
+        raise Expired(f"{error}; a running or saved cluster shows one point in time: {way}") from None
 
 
 def time_of(cluster: "Cluster", text: str | None, option: str) -> int | None:

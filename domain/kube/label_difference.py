@@ -11,6 +11,8 @@ from ganger.domain.kube.node_selectors import Requirement, equality, selects
 from ganger.domain.kube.pod_shape import PodShape
 
 _WORDS: Final = re.compile("[a-z]+|[0-9]+")
+_LOOK_ALIKE: Final = str.maketrans("oli", "011")
+"""Letters that are mistaken for digits: `a1OO` for `a100`."""
 
 
 class LabelDifference(NamedTuple):
@@ -54,7 +56,7 @@ def label_difference(shape: PodShape, nodes: Iterable[NodeFacts]) -> LabelDiffer
 def _is_typo(written: str, real: str) -> bool:
     """The words that differ decide: `us-east-1a` is no typo of `us-west-1a`, nor `node-12` of `node-13`."""
     ours, theirs = (_WORDS.findall(each.lower()) for each in (written, real))
-    if "".join(ours) == "".join(theirs):
+    if "".join(ours).translate(_LOOK_ALIKE) == "".join(theirs).translate(_LOOK_ALIKE):
         return True
     one, other = (
         "".join((Counter(these) - Counter(those)).elements())

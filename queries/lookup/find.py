@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found
 from ganger.domain.kube.versions.alpha_groups import V1ALPHA1
 from ganger.domain.kube.wording import number_of
@@ -91,6 +92,11 @@ def listed_objects(found: Sequence[FoundObject]) -> str:
     names = [f"{each.kind.singular}/{each.key.rpartition('/')[2]}{_in_namespace(each)}" for each in found]
     more = f" and {len(names) - MOST_LISTED} more" if len(names) > MOST_LISTED else ""
     return f"{', '.join(sorted(names)[:MOST_LISTED])}{more}"
+
+
+def listed_jobs(jobs: Sequence[Ref]) -> str:
+    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:MOST_LISTED]]
+    return f"{', '.join(names)}{' and more' if len(jobs) > MOST_LISTED else ''}"
 
 
 def _in_namespace(found: FoundObject) -> str:

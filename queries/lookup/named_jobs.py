@@ -21,7 +21,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.live.reading.other_kinds import job_kinds_in
 from ganger.queries.lookup.deleted import NEWEST
-from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in
+from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in, listed_jobs
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.lookup.made_by import is_workload, made_by
 from ganger.queries.lookup.named_like import named_like
@@ -206,6 +206,4 @@ def _is_called(qualified: str, word: str | None) -> bool:
 def _only_one(text: str, jobs: Sequence[Ref]) -> Ref:
     if len(jobs) == 1:
         return jobs[0]
-    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:MOST_LISTED]]
-    more = " and more" if len(jobs) > MOST_LISTED else ""
-    raise NotFound(f"{text!r} can be {', '.join(names)}{more}: give one of them", name=text)
+    raise NotFound(f"{text!r} can be {listed_jobs(jobs)}: give one of them", name=text)

@@ -3,9 +3,10 @@
 from collections.abc import Callable, Iterator, Sequence
 from difflib import get_close_matches
 from functools import cache
-from typing import Final
+from typing import Final, TypeVar
 
 from ganger.domain.errors import NotFound
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
@@ -13,11 +14,21 @@ from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
 from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import Maker
+from ganger.live.jobs.ownership import namespaces_in, ownership_in
 from ganger.queries.lookup.deleted import DeletedObject, deleted_like
-from ganger.queries.lookup.find import MOST_LISTED, FoundObject, ambiguous, groups_above, listed_objects
+from ganger.queries.lookup.find import (
+    MOST_LISTED,
+    FoundObject,
+    ambiguous,
+    groups_above,
+    listed_jobs,
+    listed_objects,
+)
 from ganger.queries.lookup.made_by import as_gangs, deleted_gangs
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import all_visible, record_of
+
+_Named = TypeVar("_Named", FoundObject, Ref)
 
 _SIMILAR: Final = 0.75
 """How much of two words must be the same, for difflib."""
@@ -40,7 +51,7 @@ def named_like(
     places = (namespace,) if only else (namespace, None)
     deleted_in = cache(lambda place: list(deleted_like(cluster, state, text, place)))
     for place in places:
-        like = [each for each in (near if place else candidates) if text in each.key.rpartition("/")[2]]
+        like = _containing(near if place else candidates, text)
         if not _has_name(cluster, state, like, text) and (gone := _deleted_named(deleted_in(place), text)):
             return gone
         if like:
@@ -51,11 +62,20 @@ def named_like(
         if found := _only_deleted(deleted_in(place), text):
             return found
     where = f"in namespace {namespace} " if only else ""
-    elsewhere = [each for each in candidates if text in each.key.rpartition("/")[2]]
-    hint = f"; elsewhere: {listed_objects(_without_members(state, elsewhere))}" if elsewhere else ""
-    if not elsewhere and (similar := _similar(candidates, text)):
-        hint = f"; similar: {listed_objects(_without_members(state, similar))}"
-    raise NotFound(f"nothing {where}has {text!r} in its name{hint}", name=text)
+    raise NotFound(f"nothing {where}has {text!r} in its name{_hint(cluster, state, text)}", name=text)
+
+
+def _hint(cluster: Cluster, state: State, text: str) -> str:
+    """What `text` may mean: a name in another namespace, else a similar name. Jobs come before their Pods."""
+    ownerships = (ownership_in(state, Makers.of(cluster), each) for each in namespaces_in(state))
+    tops = (node for each in ownerships for node in each.jobs.values() if node.parent is None)
+    jobs, objects = [node.ref for node in tops if node.read is not None], list(_candidates(state))
+    for label, choose in (("elsewhere", _containing), ("similar", _similar)):
+        if found_jobs := choose(jobs, text):
+            return f"; {label}: {listed_jobs(found_jobs)}"
+        if found := choose(objects, text):
+            return f"; {label}: {listed_objects(_without_members(state, found))}"
+    return ""
 
 
 def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
@@ -64,7 +84,11 @@ def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> lis
     return _without_members(state, _similar(candidates, text))[:MOST_LISTED]
 
 
-def _similar(candidates: Sequence[FoundObject], text: str) -> list[FoundObject]:
+def _containing(candidates: Sequence[_Named], text: str) -> list[_Named]:
+    return [each for each in candidates if text in each.key.rpartition("/")[2]]
+
+
+def _similar(candidates: Sequence[_Named], text: str) -> list[_Named]:
     """The objects with a name, or with a word in it, that is nearly `text`."""
     words = {each: _words_of(each) for each in candidates}
     cutoff = _SIMILAR if len(text) > 3 else _SIMILAR_IF_SHORT
@@ -72,9 +96,10 @@ def _similar(candidates: Sequence[FoundObject], text: str) -> list[FoundObject]:
     return [each for each in candidates if near & words[each]]
 
 
-def _words_of(found: FoundObject) -> set[str]:
+def _words_of(found: FoundObject | Ref) -> set[str]:
+    """The name, its words, and the name without its last part: a Pod's name begins with that of its job."""
     name = found.key.rpartition("/")[2]
-    return {name, *(word for word in name.split("-") if word.isalpha())}
+    return {name, name.rpartition("-")[0], *(word for word in name.split("-") if word.isalpha())}
 
 
 def _named_like(
@@ -83,7 +108,7 @@ def _named_like(
     """What `text` names among the `candidates`; nothing if none has it in its name."""
     for matches in (
         [each for each in candidates if each.key.rpartition("/")[2] == text],
-        [each for each in candidates if text in each.key.rpartition("/")[2]],
+        _containing(candidates, text),
     ):
         scheduled = [each for each in matches if each.kind is not NODE]
         near = [each for each in scheduled if each.key.startswith(f"{namespace}/")]

@@ -7,6 +7,7 @@ import pytest
 
 from support.commands.cli_world import Ganger
 from support.objects.build import group, node, pod
+from support.objects.job_objects import batch_job
 from support.paths import REPO
 
 CLUSTER = [
@@ -115,3 +116,21 @@ def test_one_wrong_letter_in_a_short_name_gets_the_real_name(ganger) -> None:
     assert (
         "similar: podgroup/llm" in ganger("why", "lmm", "-f", str(REPO / "examples/clusters/native.json")).err
     )
+
+
+@pytest.mark.parametrize("command", ["why", "history"])
+@pytest.mark.parametrize(
+    ("words", "hint"),
+    [
+        (["huge-modle"], "similar: job/huge-model -n team"),
+        (["huge", "-n", "tema"], "elsewhere: job/huge-model -n team"),
+    ],
+)
+def test_a_job_without_pods_is_suggested(ganger, folder, command, words, hint):
+    (folder / "jobs.json").write_text(json.dumps({"kind": "List", "items": [batch_job("huge-model")]}))
+    assert ganger(command, *words, "--from", "jobs.json").err.endswith(f"in its name; {hint}\n")
+
+
+def test_a_saved_cluster_sends_a_question_about_the_past_to_the_record(ganger):
+    error = ganger("why", "llm", "--at", "-1h", "-f", str(REPO / "examples/clusters/native.json")).err
+    assert error.endswith("run `ganger` without -f or --context on the store of `ganger record`\n")

@@ -71,6 +71,11 @@ def affinity(**wanted):
             "pool=trainig; did you mean training?",
             "replace pool=trainig with pool=training",
         ),
+        (
+            {"zone": "east-la"},
+            "zone=east-la; did you mean east-1a?",
+            "replace zone=east-la with zone=east-1a",
+        ),
         ({"pol": "training"}, "pol=training; did you mean pool?", "replace pol=training with pool=training"),
         ({"zone": "east-1c"}, "zone=east-1c (1 node has east-1a, 1 node has east-1b)", "remove zone=east-1c"),
         ({"spot": "true"}, "no node has the label spot=true", "remove spot=true"),
