@@ -73,7 +73,7 @@ def _filled(
     """A function of its own, so that only the cluster stays in memory."""
     with progress("reading") if _is_slow(observed) else nullcontext(Bar("", None)) as bar, _no_collection():
         tally = Tally(on_count=bar)
-        sources = _sources(observed, paths, opened, tally)
+        sources = sources_of(observed, paths, opened, tally)
         is_log = has_log(sources)
         cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
@@ -148,14 +148,14 @@ def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Itera
 
 
 def _lists(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:
-    sources = _sources(observed, _paths(observed, opened), opened, tally)
+    sources = sources_of(observed, _paths(observed, opened), opened, tally)
     if has_log(sources):
         name = name_of(observed.files[0])
         raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two of its points in time")
     return sources
 
 
-def _sources(
+def sources_of(
     observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], opened: ExitStack, tally: Tally
 ) -> list[Source]:
     """What says how the cluster is, open for as long as `opened` is."""
@@ -214,5 +214,7 @@ def missing_in(cluster: Cluster) -> list[str]:
     state = cluster.state
     missing = [] if state.observed is None else list(state.observed.lacks)
     if not missing and not state.node_records:
-        missing.append("no Node was read, so ganger cannot tell what fits: save the Nodes, too")
+        unsaved = "no Node was read, so ganger cannot tell what fits: save the Nodes, too"
+        is_running = state.observed is not None and state.observed.source == "api"
+        missing.append("the cluster has no Nodes" if is_running else unsaved)
     return missing

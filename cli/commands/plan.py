@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from fractions import Fraction
 from functools import partial
 from pathlib import Path
@@ -15,7 +16,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.moments import AgeOrMoment, moment_of
 from ganger.cli.plan_options import Factor, NodeText
 from ganger.cli.policies import config_in_file, config_of_policy
-from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.kube.durations import WITH_DAYS, nanoseconds_in
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 
@@ -92,6 +93,8 @@ class _GoalText(click.ParamType):
     help="Draw the waits against the nodes.",
 )
 @options.output_option("json")
+@options.context_option
+@options.kubeconfig_option
 @pass_settings
 def command(
     settings: Settings,
@@ -111,12 +114,14 @@ def command(
     dask: str | None,
     chart: Path | None,
     output: str | None,
+    context: str | None,
+    kubeconfig: Path | None,
 ) -> None:
     """Run past jobs again, with other nodes, other queues or another policy.
 
     The jobs come from the store, or from TRACE: a folder with nodes.csv and jobs.csv, a jobs.csv alone, the
-    output of `sacct -P`, or a saved cluster. Nothing is written to the store.
-    Ctrl-C prints the runs that have ended.
+    output of `sacct -P`, or a saved cluster. With --context they are the jobs that a running cluster
+    still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
     """
     from ganger.cli.text.plan import plan_lines
     from ganger.replay.planning.executors import dask_cluster, processes
@@ -125,7 +130,7 @@ def command(
     from ganger.replay.planning.node_pool import pool_like, what_nodes_counts
     from ganger.replay.planning.plan import Planner, RunName
 
-    _refuse_together({"TRACE": trace}, {"--since": since, "--until": until})
+    settings = _with_source(settings, trace, context, kubeconfig, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
     _check_folder_of(chart)
     click.get_current_context().with_resource(within_free_memory())
@@ -161,6 +166,21 @@ def command(
         raise KeyboardInterrupt
     if any(each.nodes is None for each in plan.enough):
         click.get_current_context().exit(1)
+
+
+def _with_source(
+    settings: Settings,
+    trace: Path | None,
+    context: str | None,
+    kubeconfig: Path | None,
+    window: dict[str, object],
+) -> Settings:
+    """`settings`, with the running cluster if one is named. Only a store has a `window` of time."""
+    if context is not None or kubeconfig is not None:
+        settings = replace(settings, observed=ObservedCluster((), context, kubeconfig, settings.overrides))
+    _refuse_together({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
+    _refuse_together({"a running cluster": settings.observed}, window)
+    return settings
 
 
 def _draw(plan: "Plan", goal: "Goal | None", chart: Path) -> None:
@@ -248,10 +268,12 @@ def _load(
             note(each)
         return load, None
     with ExitStack() as stack:
+        if settings.observed is not None:
+            return with_nodes(_load_of_running(settings.observed, stack)), None
         try:
             cluster = stack.enter_context(open_for_reading(settings))
         except StoreMissing:
-            ways = "name a TRACE, or with --store that of `ganger record` or `ganger schedule`"
+            ways = "name a TRACE, a --context, or the --store of `ganger record` or `ganger schedule`"
             raise CannotDo(f"there is no store to plan with: {ways}") from None
         first, last = (
             moment_of(cluster, since, "--since", may_precede=True),
@@ -260,3 +282,15 @@ def _load(
         if first is not None and last is not None and last < first:
             raise CannotDo("--until must be after --since")
         return with_nodes(load_of_store(cluster, first, last)), config_of_store(cluster.state)
+
+
+def _load_of_running(observed: ObservedCluster, opened: ExitStack) -> "Load":
+    from ganger.cli.observing import sources_of
+    from ganger.live.reading.files import Tally
+    from ganger.replay.planning.saved_load import load_of_listed
+
+    (source,) = sources_of(observed, (), opened, tally := Tally())
+    load = load_of_listed(source, "the cluster")
+    for sentence in (*tally.notes, *source.lacks):
+        note(sentence)
+    return load

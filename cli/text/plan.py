@@ -58,8 +58,9 @@ def plan_lines(
     if plan.recorded is not None and same is not None:
         lines.append(_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
+    running = f", beside {plan.already_running} that ran from the start" if plan.already_running else ""
     lines.append(
-        f"Each run simulates {so_many(runs[0].jobs, 'job')}."
+        f"Each run simulates {so_many(runs[0].jobs, 'job')}{running}."
         + (f" Left out: {left_out}." if left_out else "")
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")

@@ -54,6 +54,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """`runs` are sorted by nodes, policy and queues. `left_out` counts jobs by the reason.
 
     `not_modelled` is what no run knows of. A plan is not `complete` if it was interrupted.
+    `already_running` counts the jobs that ran when the load begins. They use capacity, and have no wait.
     """
 
     recorded: Recorded | None
@@ -62,6 +63,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     left_out: dict[str, int]
     not_modelled: tuple[str, ...]
     complete: bool
+    already_running: int = 0
 
     def as_json(self, *, with_groups: bool) -> dict[str, Any]:
         """Runs always have groups, for the summary. JSON has them on request."""
@@ -148,6 +150,7 @@ class Planner:
             left_out=load.left_out,
             not_modelled=(*_ALWAYS_LEFT_OUT, *load.limits, *self._limits),
             complete=complete,
+            already_running=sum(job.is_in_place for job in load.jobs),
         )
 
     def _turn(self, name: RunName) -> tuple[int, int, int]:

@@ -1,4 +1,4 @@
-"""The load of a saved cluster: the jobs that it still has, with the times that stand in their objects.
+"""The load of a saved or running cluster: the jobs that it still has, with the times in their objects.
 
 A log keeps no Pod's end, and a load takes nothing from a Pod that had ended when it was first seen. So the
 Pods are read as if they still ran, and get their ends afterwards.
@@ -19,7 +19,7 @@ from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.readers.batch import pods_at_once
 from ganger.live.observing.kept_objects import whole
 from ganger.live.observing.observer import Observation
-from ganger.live.reading.files import Moment, Tally, opened_source
+from ganger.live.reading.files import Moment, Source, Tally, opened_source
 from ganger.live.reading.following import follow
 from ganger.replay.planning.load import CannotPlan, Load
 from ganger.replay.planning.recorded_load import LoadReading
@@ -32,15 +32,20 @@ _WITHOUT_PODS: Final = "the wait for nodes of a Job whose Pods are gone: it is p
 
 
 def load_of_saved(path: Path) -> Load:
-    """It begins with the oldest Pod or Job that has ended. Raises CannotPlan if none has, and BadSource."""
-    clock, history = VirtualClock(0), _History()
-    cluster = ListedCluster(_no_store, "saved", clock=clock)
+    """Raises as `load_of_listed`."""
     with opened_source(path, str(path), Tally()) as source:
         if source.kind != "objects":
             raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
-        unread = follow(cluster, clock, [dataclasses.replace(source, moments=history.read(source.moments))])
+        return load_of_listed(source, str(path))
+
+
+def load_of_listed(source: Source, name: str) -> Load:
+    """It begins with the oldest Pod or Job that has ended. Raises CannotPlan if none has, and BadSource."""
+    clock, history = VirtualClock(0), _History()
+    cluster = ListedCluster(_no_store, "saved", clock=clock)
+    unread = follow(cluster, clock, [dataclasses.replace(source, moments=history.read(source.moments))])
     if history.begin == LATEST:
-        raise CannotPlan(f"{path} has no Job or Pod that has ended, so it does not tell how long jobs run")
+        raise CannotPlan(f"{name} has no Job or Pod that has ended, so it does not tell how long jobs run")
     reading = LoadReading(cluster, State(), None)
     for position in range(1, cluster.position + 1):
         reading.see(cluster.event(position))
@@ -111,7 +116,7 @@ class _History:
             self.made += 1
             own = {
                 "name": f"{name}-{number}",
-                "namespace": moment.key.partition("/")[0],
+                "namespace": metadata.text("namespace") or moment.key.partition("/")[0],
                 "uid": f"{uid}-{number}",
             }
             own_spec = {**with_defaults(template.at("spec").fields, (), None), "nodeName": "unknown"}

@@ -50,7 +50,7 @@ def _notes(load: Load, own: Load) -> Iterator[str]:
         return
     *_, (_, objects) = objects_over_time(load)
     if outside := sum(job.workload is None and not job.is_in_place for job in load.jobs):
-        yield f"no quota limits the {so_many(outside, 'job')} without a queue"
+        yield f"quotas do not apply to {so_many(outside, 'job')} without a queue"
     # A new ClusterQueue that is empty is often a misspelled one.
     used = {job.queue for job in load.jobs} | {each.cluster_queue for each in objects.local_queues.values()}
     used |= {each.key for each in own.queues if each.kind == "ClusterQueue"}
