@@ -1,5 +1,6 @@
 """Building text from lines: facts with labels, aligned columns, shortened lists."""
 
+import re
 from collections.abc import Iterable, Sequence
 from textwrap import wrap
 
@@ -15,6 +16,8 @@ LABEL_WIDTH = 13
 _FACT_WIDTH = 104
 """The width at which the text after a label is wrapped."""
 _GAP = "   "
+_STARTED_CLAUSE = re.compile(r"[,;](?: \S{1,3}){1,2}$")
+"""The first short words of a clause that is cut off, such as `, of a`."""
 
 Cell = str | tuple[str, str]
 """A text, or a text and its style."""
@@ -99,11 +102,12 @@ def wrapped(text: str, width: int, most: int | None = None) -> list[str]:
 
 
 def shortened(text: str, width: int) -> str:
-    """`text` in one line of `width` columns, cut between two words if that is possible."""
+    """`text` in one line of `width` columns, cut between two clauses or words if that is possible."""
     text = " ".join(text.splitlines())
     if len(text) <= width:
         return text
     words = text[: width - 1].rpartition(" ")[0]
+    words = _STARTED_CLAUSE.sub("", words)
     return f"{(words if len(words) * 2 > width else text[: width - 2]).rstrip(' ,:;')} …"
 
 

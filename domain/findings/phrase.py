@@ -11,7 +11,7 @@ import msgspec
 
 from ganger.domain.kube.wording import HIDDEN, named, number_of, plural, so_many
 
-_SHOWN: Final = 3
+MOST_SHOWN: Final = 3
 
 OF_ANY_NAMESPACE: Final = frozenset(
     ("MutatingWebhookConfiguration", "PersistentVolume", "ValidatingWebhookConfiguration", "VolumeAttachment")
@@ -140,5 +140,5 @@ def joined(phrases: Iterable[Phrase], gap: str = ", ") -> Phrase:
 def few_of(phrases: Iterable[Phrase]) -> Phrase:
     """The first few of `phrases`, and how many more there are."""
     every = list(phrases)
-    more = (f" and {len(every) - _SHOWN} more",) if len(every) > _SHOWN else ()
-    return (*joined(every[:_SHOWN]), *more)
+    more = (f" and {len(every) - MOST_SHOWN} more",) if len(every) > MOST_SHOWN else ()
+    return (*joined(every[:MOST_SHOWN]), *more)

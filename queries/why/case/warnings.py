@@ -77,9 +77,10 @@ def _of_controllers(case: Case) -> Iterator[Warned]:
             yield from _events(Ref(kind, group.namespace, group.name), case.said(group.uid), since=placed)
             continue
         ref, conditions = Ref.of(f"Workload/{key}"), _conditions(workload, "kueue")
-        admitted = (said.since for name, value, said in conditions if (name, value) == ("Admitted", "True"))
+        admitted = [said.since for name, value, said in conditions if (name, value) == ("Admitted", "True")]
         yield from _events(ref, case.said(group.uid), since=max(admitted, default=0))
-        yield from _failed(ref, conditions)
+        # Before its admission, a Workload has no Pods that could be ready.
+        yield from _failed(ref, (each for each in conditions if admitted or each[0] != "PodsReady"))
 
 
 def _groups(case: Case) -> list[Group]:

@@ -56,7 +56,7 @@ QUOTA = finding(
 
 
 def test_the_causes_come_first_then_one_quote_then_three_remedies():
-    room = finding(Effect.CLEARED, "there is room on the nodes for both", code="scheduling.room")
+    room = finding(Effect.CLEARED, "there is room on the nodes for its 2 Pods", code="scheduling.room")
     wait, short = change("wait for Job eval"), change("add a node", commands=("no",), remains="the quota")
     changes = (change("raise the quota to 12", commands=("kubectl patch …",)), wait, wait, short, change("x"))
     scheduler = SchedulerVerdict(name="other", reason="", message="0/3 nodes are available", since="")
@@ -65,7 +65,7 @@ def test_the_causes_come_first_then_one_quote_then_three_remedies():
         "  Pods         4 wanted, 2 created, 2 bound, 2 running",
         "  Because      ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
         "               4 by this job, 4 by Job eval",
-        "  After that   there is room on the nodes for both",
+        "  After that   there is room on the nodes for its 2 Pods",
         "  Said by      job-controller, since 1970-01-01T00:00:00Z; ganger agrees",
         "               exceeded quota: cap",
         "  Would help   raise the quota to 12 (tested)",

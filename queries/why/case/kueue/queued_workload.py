@@ -1,5 +1,6 @@
 """The Workload of a job, and what the model of Kueue decides about it. All its checks share it."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
@@ -7,7 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Ref, few_of
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.quota.admission import admit
@@ -209,6 +210,10 @@ class QueuedWorkload:
         return (
             Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}") if ref is None or ref.kind in SCHEDULED_KINDS else ref
         )
+
+    def few_jobs(self, keys: Sequence[str]) -> Phrase:
+        """The jobs of the first few Workloads, and how many more there are. Only these are looked up."""
+        return few_of((self.job_of(key),) if n < MOST_SHOWN else () for n, key in enumerate(keys))
 
     def pods_of(self, key: str) -> tuple[Pod, ...]:
         if (group := self._group_of(key)) is None:

@@ -166,16 +166,16 @@ def _room_for_held(unit: SchedulingUnit, system: "Adapter", opinion: Opinion) ->
 
 
 def _room_for(opinion: Opinion) -> str:
-    """`there is room on the nodes for both`, or `there is room for only 1 of the 2`."""
+    """`there is room on the nodes for its 2 Pods`, or `there is room for only 1 of its 2 Pods`."""
     decision = opinion.decision
     wanted = len(decision.pods)
     leaves = (each for each in decision.attempt.groups if each.group.startswith(f"{POD_GROUP}/"))
     fit = len(decision.bindings) or sum(each.placed for each in leaves)
     if not opinion.refuses and fit >= wanted:
-        return f"there is room on the nodes for {({1: 'it', 2: 'both'}).get(wanted, f'all {wanted}')}"
+        return f"there is room on the nodes for its {'Pod' if wanted == 1 else f'{wanted} Pods'}"
     if 0 < fit < wanted:
-        return f"there is room for only {fit} of the {wanted}"
-    return f"there is no room for {'it' if wanted == 1 else f'the {wanted} Pods'}"
+        return f"there is room for only {fit} of its {wanted} Pods"
+    return f"there is no room for its {'Pod' if wanted == 1 else f'{wanted} Pods'}"
 
 
 def _by_preemption(victims: int, then: str, status: Effect) -> Finding:

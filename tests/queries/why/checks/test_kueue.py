@@ -6,10 +6,11 @@ import re
 
 import pytest
 
+from ganger.queries.why.case.warnings import warnings_about
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import batch_job, pod
 from support.paths import TESTS
-from support.questions.asking import answer, codes
+from support.questions.asking import answer, case_of, codes
 
 NAMED = TESTS / "saved_clusters" / "quota" / "named"
 NO_CHANGE_ON_A_COPY = {"admission-check-pending"}
@@ -114,3 +115,37 @@ def test_the_node_selector_of_a_flavor_is_not_offered_for_removal():
     told = answer(objects_of("quota-and-flavor-nodes-short"), "Job/n34/train", forks=400)
     assert "addNodes" in {each.kind for each in told.would_help}
     assert not [each.change for each in told.would_help if "nodeSelector" in each.change]
+
+
+def test_the_jobs_ahead_are_those_that_kueue_would_admit_first():
+    objects = objects_of("own-queue-full")
+    [own] = [each for each in objects if each["kind"] == "Workload" and "train" in each["metadata"]["name"]]
+    earlier, later = "2020-01-01T00:00:00Z", "2030-01-01T00:00:00Z"
+    too_large = [{**each, "count": 999} for each in own["spec"]["podSets"]]
+    for name, created, spec in (
+        ("older", earlier, {}),
+        ("urgent", later, {"priority": 10}),
+        ("younger", later, {}),
+        ("deactivated", earlier, {"active": False}),
+        ("too-large", earlier, {"podSets": too_large}),
+        ("of-another-queue", earlier, {"queueName": "other"}),
+    ):
+        metadata = {"name": name, "namespace": "n02", "uid": name, "creationTimestamp": created}
+        objects.append({**own, "metadata": metadata, "spec": own["spec"] | spec})
+    clauses = answer(objects, "Job/n02/train").findings[0].clauses
+    assert clauses[-1] == "2 jobs ahead of it in the queue need 16: Workload urgent, Workload older"
+
+
+@pytest.mark.parametrize("is_admitted", [False, True])
+def test_pods_that_are_not_ready_are_a_warning_only_after_the_admission(is_admitted):
+    objects = objects_of("own-queue-full")
+    name = "old" if is_admitted else "train"
+    [own] = [
+        each for each in objects if each["kind"] == "Workload" and f"job-{name}-" in each["metadata"]["name"]
+    ]
+    said = {"reason": "WaitForStart", "message": "Not all pods are ready or succeeded"}
+    own["status"]["conditions"].append(
+        {**own["status"]["conditions"][0], "type": "PodsReady", "status": "False", **said}
+    )
+    with case_of(objects, f"Job/n02/{name}") as case:
+        assert ("WaitForStart" in [each.said.reason for each in warnings_about(case)]) == is_admitted

@@ -70,7 +70,7 @@ def test_quota_and_room_are_both_short():
     assert codes(told)[:2] == [("queue.quotaExceeded", "blocks"), ("scheduling.room", "wouldBlock")]
     assert told.agrees is None
     remains = {each.kind: each.remains for each in told.would_help if not each.proved}
-    assert remains["raiseQuota"] == "there is room for only 2 of the 3"
+    assert remains["raiseQuota"] == "there is room for only 2 of its 3 Pods"
     assert remains["addNodes"] == "its queue lacks quota"
 
 
@@ -92,26 +92,26 @@ def test_only_the_job_and_the_nodes_were_saved():
     told = answer(of_kind(objects("kueue"), "Job", "Node"), TRAIN)
     assert (told.object.subject, told.verdict, told.started) == (TRAIN, VerdictKind.GATED, False)
     assert told.findings[0].status in ("blocks", "waits")
-    assert finding(told, "scheduling.room").summary == "there is room on the nodes for all 3"
+    assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 3 Pods"
 
 
 @pytest.mark.parametrize(("name", "summary"), [("half", "2 of its 4 Pods"), ("none", "its 2 Pods")])
 def test_a_quota_refuses_pods_for_which_there_is_room(name, summary):
     told = answer(objects("job-over-resource-quota", GANGS), f"Job/team/{name}")
     assert (told.started, told.findings[0].summary) == (False, f"{summary} cannot be created")
-    assert finding(told, "scheduling.room").summary == "there is room on the nodes for both"
+    assert finding(told, "scheduling.room").summary == "there is room on the nodes for its 2 Pods"
 
 
 def test_after_the_quota_there_is_room_for_only_one():
     found = of_kind(objects("job-over-resource-quota", GANGS), "Job", "ResourceQuota")
     room = finding(answer([*found, node("small", cpu=1)], "Job/team/none"), "scheduling.room")
-    assert (room.status, room.summary) == ("wouldBlock", "there is room for only 1 of the 2")
+    assert (room.status, room.summary) == ("wouldBlock", "there is room for only 1 of its 2 Pods")
 
 
 def test_a_required_topology_is_judged_without_the_queues():
     told = answer(objects("kueue-topology", GANGS), TRAIN)
     assert codes(told)[0] == ("scheduling.room", "blocks")
-    assert told.findings[0].summary == "there is room for only 2 of the 3"
+    assert told.findings[0].summary == "there is room for only 2 of its 3 Pods"
     assert "0/2 racks fit" in told.findings[0].text
 
 

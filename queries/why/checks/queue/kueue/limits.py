@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, few_of
+from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import number_of
@@ -16,6 +16,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.kueue.backlog import backlog_clauses
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
 from ganger.queries.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
 
@@ -90,6 +91,8 @@ def _of_flavor(
         yield from _limit(queued, queue, each)
         if each.request <= each.most:
             yield from _holders(queued, queue, each)
+            if is_only and queued.wants_remedies:  # a list of all jobs would sort the queue for each
+                yield from backlog_clauses(queued, queue, each)
         yield from _too_few_nodes(queued, each)
 
 
@@ -180,11 +183,7 @@ def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> P
                 if is_own
                 else f"reclaimWithinCohort is {queue.reclaim_within_cohort}"
             )
-            jobs = (
-                *((queued.job_of(key),) for key in kept.workloads[:_NAMED_HOLDERS]),
-                *[()] * (len(kept.workloads) - _NAMED_HOLDERS),
-            )
-            return (f"{rule}, and its priority {own} is not above that of ", *few_of(jobs))
+            return (f"{rule}, and its priority {own} is not above that of ", *queued.few_jobs(kept.workloads))
         case "mustBorrow" if above := above_threshold(queued, queue, kept):
             return (
                 "it must borrow, so it may preempt only up to the ",

@@ -1,0 +1,33 @@
+"""The Workloads that wait in the same ClusterQueue, and get free quota before this Workload does."""
+
+from collections.abc import Iterator
+
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.quota.answers import ResourceGrade
+from ganger.domain.quota.objects import ClusterQueue
+from ganger.domain.quota.order import place_of
+from ganger.domain.quota.stops import queue_of, workload_stops
+from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+
+
+def backlog_clauses(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
+    """Which jobs come first, and how much they need of the resource that is `short`."""
+    if queue.admission_mode != "NoAdmissionFairSharing":
+        return  # the order then depends on past usage, which no object has
+    objects, resource, own_place = queued.objects, short.pair.resource, place_of(queued.workload)
+    own = {queued.workload.key, *(each.key for each in queued.siblings)}
+    waiting = (each for each in objects.workloads.values() if not (each.reservation or each.finished))
+    needs: dict[str, int] = {}
+    for each in sorted((each for each in waiting if place_of(each) < own_place), key=place_of):
+        request = sum(pods.count * pods.requests.get(resource, 0) for pods in each.pod_sets)
+        is_in_line = queue_of(objects, each) is queue and not any(workload_stops(objects, each))
+        if is_in_line and 0 < request <= short.most and each.key not in own:
+            needs[each.key] = request
+    if needs:
+        count, amount = len(needs), readable(resource, sum(needs.values()))
+        ahead = (
+            f"{so_many(count, 'job')} ahead of it in the queue {number_of(count, 'needs', 'need')} {amount}"
+        )
+        yield f"{ahead}: ", *queued.few_jobs(list(needs))
