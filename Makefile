@@ -34,13 +34,13 @@ demo: .venv/runtime ## run the trace of a real GPU cluster, and ask why a gang h
 demo-cluster: .venv/dev ## run two Jobs on a real control plane, with kube-scheduler and with ganger
 	@PYTHONPATH=tests $(VENV_PYTHON) -m real_cluster.two_jobs
 
-test: .venv/dev ## check everything: style, types, imports, tests; CI=true runs all rounds; ARGS=-x goes to pytest
-	@$(MAKE) --no-print-directory --jobs=2 --keep-going lint pytest
+test: .venv/dev ## run the tests; CI=true runs all of them, and lint; ARGS=-x goes to pytest
+	@$(MAKE) --no-print-directory --jobs=2 --keep-going $(if $(CI),lint) pytest
 
 pytest: .venv/collected
 	$(PYTEST) $(ARGS)
 
-test-quick: .venv/dev ## run the tests that start no process, without lint; ARGS as above
+test-quick: .venv/dev ## run the tests that start no process; ARGS as above
 	$(PYTEST) -m 'not processes' $(ARGS)
 
 # $(origin): only the command line can name a cluster, never a variable that the shell happens to have.
@@ -48,7 +48,7 @@ given = $(if $(findstring command line,$(origin $1)),$2='$($1)')
 test-nodes: .venv/dev ## test with a real kubelet in QEMU; CONTEXT=kind-kind uses that cluster; ONLY=gang
 	@PYTHONPATH=tests $(VENV_PYTHON) -m real_nodes $(ONLY) $(call given,CONTEXT,--context) $(call given,IMAGE,--image)
 
-lint: .venv/dev ## check style, types and imports only
+lint: .venv/dev ## check style, types and imports
 	$(VENV_PYTHON) -m ruff check .
 	$(VENV_PYTHON) -m ruff format --check .
 	$(VENV_PYTHON) -m mypy
@@ -102,8 +102,9 @@ endif
 	@$(VENV_PYTHON) -m compileall -q ganger/*/ # pip compiles all that it installs, but not what is editable
 	@touch $@
 
+# --no-compile: most modules of these tools are never imported.
 .venv/dev: .venv/runtime requirements/dev.lock
-	@$(INSTALL) --require-hashes --requirement requirements/dev.lock
+	@$(INSTALL) --no-compile --require-hashes --requirement requirements/dev.lock
 	@touch $@
 
 # Compiles the tests once, which else each worker would do. If that fails, the run of the tests says why.

@@ -30,6 +30,7 @@ def _urls(api: Api) -> list[str]:
 @pytest.mark.sampled(every=4)
 @pytest.mark.parametrize("known", [0, 1], ids=["from an empty log", "from the first event"])
 @pytest.mark.parametrize("observed", [True, False], ids=["recorded", "simulated"])
+@pytest.mark.slow
 def test_no_answer_is_behind_the_log(api: Api, sqlite_store: Store, observed: bool, known: int) -> None:
     member = pod("late", cpu="100", group="late")
     if observed:

@@ -63,6 +63,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux limi
         pytest.param(["log", "import"], [b"\n" * MIB] * 3000, id="lines without anything"),
     ],
 )
+@pytest.mark.slow
 def test_a_small_file_that_holds_gigabytes(
     tmp_path: Path, command: list[str], pieces: Sequence[bytes]
 ) -> None:

@@ -45,6 +45,7 @@ def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, tra
     assert (folder / "ganger.db").read_bytes() == before
 
 
+@pytest.mark.slow
 def test_a_goal_is_searched_and_drawn_and_workers_make_no_difference(ganger, folder, trace):
     words = ("plan", trace, "--policy", "gpu", "--goal", "p95=10m")
     plan = json.loads(ganger.out(*words, "--workers", "1", "-o", "json"))

@@ -109,6 +109,7 @@ def test_report_keeps_its_cache_only_in_a_current_file_that_may_be_written(
     assert (contents(Path.cwd()) != before) is is_changed
 
 
+@pytest.mark.slow
 def test_a_server_is_read_and_backed_up_before_its_upgrade(postgres_url, ganger, folder):
     fill(ganger, postgres_url)
     expected = answers(ganger, postgres_url, folder)

@@ -274,6 +274,7 @@ def test_the_note_names_the_rules(ganger, name, kubelets, words):
     assert told.err.splitlines()[0].endswith(f"; rules of Kubernetes {words}")
 
 
+@pytest.mark.slow
 def test_a_record_follows_an_upgrade(ganger, folder):
     with serving("k138-empty-topology") as server:
         for version, finding in (("v1.37.2", "2 Pods fit"), ("v1.38.0", "no node has a value")):

@@ -41,6 +41,7 @@ def test_others_go_on_while_the_leader_is_paused(harness: Harness, postgres_url:
 
 @pytest.mark.sampled(every=2)
 @pytest.mark.parametrize("outage", [outages.refuse, outages.be_read_only])
+@pytest.mark.slow
 def test_an_outage_of_postgresql_passes(harness: Harness, postgres_url: str, outage: outages.Outage) -> None:
     with harness.serving(postgres_url) as server, watching(server) as (watch,):
         server.post("/api/v1/nodes", node("n"))

@@ -22,6 +22,7 @@ def test_every_command_ends_as_the_text_says(told: list[Told]) -> None:
     assert {each.code for each in told} == {0, 1}
 
 
+@pytest.mark.slow
 def test_each_replica_is_in_a_rack_of_its_own_below_one_switch(told: list[Told]) -> None:
     labels = {each["metadata"]["name"]: each["metadata"]["labels"] for each in nodes()}
     (table,) = [each.output for each in told if each.command == "ganger get pods -o wide"]

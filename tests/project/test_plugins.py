@@ -66,6 +66,7 @@ def _pytest(folder: Path, tests: str, ci: str, *words: str) -> subprocess.Comple
         pytest.param("", "browser", pytest.ExitCode.OK, id="browser at one's desk"),
     ],
 )
+@pytest.mark.slow
 def test_what_may_be_skipped(ci: str, skipped: str, expected: int, tmp_path: Path) -> None:
     run = _pytest(tmp_path, SKIPPING.format(skipped=skipped), ci)
     assert run.returncode == expected, run.stdout + run.stderr

@@ -8,6 +8,7 @@ in which lane everybody waits, and that nobody does who could start or make room
 from collections import Counter
 from random import Random
 
+import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
@@ -27,6 +28,7 @@ def test_every_decision_is_that_of_the_model(seed: int, scarce: bool) -> None:
     play(Random(seed), WatchedBook(), scarce=scarce)
 
 
+@pytest.mark.slow
 def test_the_clusters_are_worth_it() -> None:
     """All that can be decided comes up among some of them."""
     seen = Counter[str]()

@@ -83,6 +83,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 @pytest.mark.parametrize(
     "screen", sample(SCREENS, every=4), ids=lambda screen: f"{screen.width}-{screen.mode}"
 )
+@pytest.mark.slow
 def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Screen) -> None:
     size = {"width": screen.width, "height": screen.height}
     wrong: dict[str, object] = {}

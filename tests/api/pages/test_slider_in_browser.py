@@ -67,6 +67,7 @@ def _drag(page: Page, begin: float, end: float) -> None:
     page.mouse.move(*_point(page, end), steps=3)
 
 
+@pytest.mark.slow
 def test_a_drag_reads_out_the_moment_and_goes_there(page: Page) -> None:
     _drag(page, 50, 10.5)
     expect(page.locator(".pointed")).to_have_text("2 Mar 08:10: 0 of 24 GPUs in use, 0 waiting")
