@@ -95,7 +95,7 @@ def moment_of(
     except Expired as error:
         if not isinstance(cluster, ListedCluster):
             raise
-        way = "for earlier times, run `ganger` without -f or --context on the store of `ganger record`"
+        way = "for other times, run `ganger` without -f or --context on the store of `ganger record`"
         raise Expired(f"{error}; a running or saved cluster shows one point in time: {way}") from None
 
 
