@@ -4,7 +4,7 @@ Amounts are integers in base units (millicores, bytes, counts) and times are mic
 text that v1beta2 has for it; one that the model does not know leads to "cannot tell", not to an error.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from fractions import Fraction
 from typing import NamedTuple
 
@@ -131,6 +131,11 @@ class QuotaReservation(msgspec.Struct, frozen=True, kw_only=True):
     since_us: int = 0
     flavors: Mapping[str, Mapping[str, str]] = {}
     counts: Mapping[str, int] = {}
+
+
+def total_request(pod_sets: Iterable[KueuePodSet], resource: str) -> int:
+    """How much of `resource` all Pods of `pod_sets` request together."""
+    return sum(each.count * each.requests.get(resource, 0) for each in pod_sets)
 
 
 class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):

@@ -6,6 +6,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.resources import quantity_of
+from ganger.domain.quota.objects import total_request
 from ganger.live.read_kinds.policies import LIMIT_RANGE
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
@@ -21,8 +22,7 @@ class QueueCoverageCheck(Check):
         queued = queued_workload(case)
         if queued is None or (queue := queued.queue) is None or not (names := queued.admission.uncovered):
             return
-        sets = queued.workload.pod_sets
-        needs = {name: sum(each.count * each.requests.get(name, 0) for each in sets) for name in names}
+        needs = {name: total_request(queued.workload.pod_sets, name) for name in names}
         clauses: list[Phrase] = [
             (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
         ]

@@ -16,8 +16,8 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.backlog import backlog_clauses
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
 from ganger.queries.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
 
 _NAMED_HOLDERS: Final = 3
@@ -92,7 +92,7 @@ def _of_flavor(
         if each.request <= each.most:
             yield from _holders(queued, queue, each)
             if is_only and queued.wants_remedies:  # a list of all jobs would sort the queue for each
-                yield from backlog_clauses(queued, queue, each)
+                yield from jobs_ahead(queued, queue, each)
         yield from _too_few_nodes(queued, each)
 
 

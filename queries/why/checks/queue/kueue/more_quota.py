@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
 from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
@@ -75,14 +75,8 @@ def _request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: Resource
     """With the Workloads of the same job, and with the later pod sets if they can get no other flavor."""
     resource, own = short.pair.resource, short.request
     if [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
-        own = max(
-            own,
-            sum(
-                each.count * each.requests.get(resource, 0)
-                for each in queued.workload.pod_sets
-                if each.min_count is None
-            ),
-        )
+        fixed = (each for each in queued.workload.pod_sets if each.min_count is None)
+        own = max(own, total_request(fixed, resource))
     return own * (1 + len(queued.siblings))
 
 

@@ -6,13 +6,13 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.quota.answers import ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue
+from ganger.domain.quota.objects import ClusterQueue, total_request
 from ganger.domain.quota.order import place_of
 from ganger.domain.quota.stops import queue_of, workload_stops
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 
 
-def backlog_clauses(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
+def jobs_ahead(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
     """Which jobs come first, and how much they need of the resource that is `short`."""
     if queue.admission_mode != "NoAdmissionFairSharing":
         return  # the order then depends on past usage, which no object has
@@ -21,7 +21,7 @@ def backlog_clauses(queued: QueuedWorkload, queue: ClusterQueue, short: Resource
     waiting = (each for each in objects.workloads.values() if not (each.reservation or each.finished))
     needs: dict[str, int] = {}
     for each in sorted((each for each in waiting if place_of(each) < own_place), key=place_of):
-        request = sum(pods.count * pods.requests.get(resource, 0) for pods in each.pod_sets)
+        request = total_request(each.pod_sets, resource)
         is_in_line = queue_of(objects, each) is queue and not any(workload_stops(objects, each))
         if is_in_line and 0 < request <= short.most and each.key not in own:
             needs[each.key] = request
