@@ -55,8 +55,7 @@ class Screen(NamedTuple):
     mode: Literal["dark", "light"]
 
 
-SCREENS = [Screen(1440, 900, "dark"), Screen(390, 844, "light")]
-"""The layout depends on the width alone, and the colours on the mode alone."""
+SCREENS = [Screen(*size, mode) for size in ((1440, 900), (390, 844)) for mode in ("dark", "light")]
 
 UNFOLD = """() => document.querySelectorAll("details").forEach(each => each.open = true)"""
 
@@ -82,7 +81,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
 
 
 @pytest.mark.parametrize(
-    "screen", sample(SCREENS, every=2), ids=lambda screen: f"{screen.width}-{screen.mode}"
+    "screen", sample(SCREENS, every=4), ids=lambda screen: f"{screen.width}-{screen.mode}"
 )
 @pytest.mark.slow
 def test_every_kind_of_page_can_be_read(chromium: Browser, url: str, screen: Screen) -> None:
