@@ -8,11 +8,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.kube.kinds import NAMESPACE, kind_of
+from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, kind_of
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.record_process import RecordProcess
+from support.objects import build
 from support.running.observed import added, observed
 
 DUMPS = Path(__file__).parent / "versions"
@@ -285,3 +286,11 @@ def test_a_record_follows_an_upgrade(ganger, folder):
                 assert recorder.stop() == 0
             assert finding in why(ganger)["finding"]
     assert ganger("log", "verify").code == 0
+
+
+def test_a_running_cluster_without_nodes_is_not_told_to_save_them(ganger, folder):
+    with ChangingApiServer().running() as server:
+        server.kinds = [NAMESPACE, NODE, POD]
+        server.put(POD, build.pod("a"))
+        told = ganger("why", "a", "--kubeconfig", str(write_kubeconfig(folder, server.url)))
+    assert "the cluster has no Nodes\n" in told.err
