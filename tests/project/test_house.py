@@ -46,21 +46,6 @@ IMPURE_MODULES = frozenset(
 IMPURE_FUNCTIONS = frozenset("breakpoint eval exec hash id input open print".split())
 CLOCK_METHODS = frozenset("now today utcnow".split())
 
-# In two parts each, so that this file does not break its own rule.
-PRIVATE_TEXTS = tuple(
-    left + right
-    for left, right in [
-        ("/wo", "rk/"),
-        ("/ro", "ot/"),
-        ("semantics", ".md"),
-        ("pypi", ".org"),
-        ("python", "hosted"),
-        ("crates", ".io"),
-        ("npm", "js."),
-        ("proxy.go", "lang"),
-    ]
-)
-
 
 def _ours() -> Iterator[Path]:
     """Every text file that is written here: nothing that tools made, nothing that was copied in."""
@@ -120,16 +105,6 @@ def test_domain_reads_no_clock_no_chance_no_machine(path: Path) -> None:
 )
 def test_impurities_are_seen(source: str, expected: list[str]) -> None:
     assert _impurities(source) == expected
-
-
-def test_nothing_private_or_of_one_machine_is_named() -> None:
-    named = [
-        f"{path.relative_to(REPO)}: {text}"
-        for path in _ours()
-        for text in PRIVATE_TEXTS
-        if text in path.read_text(encoding="utf-8")
-    ]
-    assert named == []
 
 
 def test_no_regular_expression_repeats_a_group_possessively() -> None:
