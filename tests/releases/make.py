@@ -55,13 +55,13 @@ def record(store) -> None:
     adviser = own("live.advising.adviser:Adviser")(cluster)
     for name in ("kueue", "volcano", "native"):
         seen = [
-            own("live.observer:Observation")(
+            own("live.observing.observer:Observation")(
                 "ADDED", each["apiVersion"].rpartition("/")[0], each["kind"], each
             )
             for each in json.loads((EXAMPLES / "clusters" / f"{name}.json").read_text())["items"]
         ]
         writer.write(
-            [each for each in seen if own("live.needed_kinds:is_read")(each.api_group, each.kind)], {}
+            [each for each in seen if own("live.reading.needed_kinds:is_read")(each.api_group, each.kind)], {}
         )
         writer.write((), {}, adviser.advice())
 

@@ -24,7 +24,7 @@ from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 def simulated() -> GpuCluster:
     """Racks, a hold, a preemption, kept room and a release, in this order."""
-    settings = {"holdAfter": "1m", "holdForLostMember": "10s", "releaseShortGangAfter": "1m"}
+    settings = {"holdAfter": "1m", "holdFactor": 0, "holdForLostMember": "10s", "releaseShortGangAfter": "1m"}
     cluster = GpuCluster(*nodes(4, per_rack=2), **settings)
     cluster.submit(job("rack", 8, 2, runs=100, of_group=within("rack")), job("small", 1, runs=90)).run(5)
     assert cluster.nodes_of("rack") in (["n0", "n1"], ["n2", "n3"])

@@ -24,12 +24,13 @@ from ganger.store.errors import StoreError
 from ganger.store.health import check_readable
 from ganger.store.recorder_pages import RecorderPages
 from ganger.store.report_cache import ReportCache
+from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from releases import surface
 from support.commands.cli_world import SETTINGS, Ganger
 from support.commands.serving import serving
-from support.running.api_world import Api
+from support.running.api_world import PODS, Api
 
 HERE = Path(__file__).resolve().parent
 REPO = HERE.parents[1]
@@ -145,6 +146,9 @@ def test_what_breaks_a_call(now, expected):
 def test_no_command_flag_route_field_or_metric_is_lost(sqlite_store):
     api = Api(sqlite_store)
     with closing(api.clusters):
+        api.post("/api/v1/nodes", node("n", gpu=1))  # a metric shows its labels only with a sample
+        api.post(PODS, pod("bound", gpu=1), pod("waiting", gpu=1))
+        api.settle()
         offered = {
             *surface.commands(command_line),
             *surface.routes(api.app.openapi()),
