@@ -28,7 +28,7 @@ def test_no_configuration_and_no_secret_is_read() -> None:
     ("file", "name", "indent", "verbs"),
     [
         ("deploy/base/recorder-role.yaml", "ganger-recorder", "  ", "list, watch"),
-        ("deploy/cli-role.yaml", "ganger-cli", "", "list"),
+        ("deploy/cli-role.yaml", "ganger-cli", "", "list, watch"),
     ],
 )
 def test_the_rules_follow_from_the_declarations(request, file, name, indent, verbs) -> None:

@@ -81,7 +81,7 @@ def test_the_role_in_the_docs_allows_to_list_what_is_needed() -> None:
     assert (lease["resources"], lease["resourceNames"], lease["verbs"]) == (["leases"], ["ganger"], ["get"])
     allowed = {(group, name) for rule in rules for group in rule["apiGroups"] for name in rule["resources"]}
     assert allowed == set(RESOURCES)
-    assert all(rule["verbs"] == ["list"] for rule in rules)
+    assert all(rule["verbs"] == ["list", "watch"] for rule in rules)
 
 
 @pytest.mark.parametrize(
