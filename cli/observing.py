@@ -13,6 +13,7 @@ from ganger.cli.files import counted
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
+from ganger.live.advising.missing_rights import summed_up
 from ganger.live.advising.unread_objects import LISTS
 from ganger.live.reading.files import Source, Tally, opened_source
 from ganger.live.reading.following import follow
@@ -201,7 +202,7 @@ def tell_what_was_read(
     rules = "" if of is None else f"; {of.version.in_words}"
     when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
     note(f"read {counted(tally.read)}{skipped}; {when}{rules}")
-    for sentence in (*tally.notes, *missing):
+    for sentence in (*tally.notes, *summed_up(missing)):
         note(sentence)
     for each in unread[:_MOST_UNREAD]:
         note(f"not understood: {each.kind} {each.key}: {each.error}")

@@ -9,12 +9,12 @@ from ganger.domain.explaining.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_kinds import refused_kind
+from ganger.live.advising.missing_rights import is_forbidden
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
-from ganger.live.jobs.owners import kind_word
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.live.reading.other_kinds import job_kinds_in
@@ -56,6 +56,7 @@ def overview_at(
             *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
         ),
         has_read_pods=has_pods,
+        is_restricted=is_forbidden(state, POD),
         not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
         not_looked_at=_not_looked_at(state, namespace, recorded) if state.observed and has_pods else "",
     )
@@ -104,12 +105,18 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
 
 def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
     if recorded is not None and namespace not in recorded:
-        yield "the jobs of namespaces that are not recorded are not listed"
+        unknown = "could not be read" if is_forbidden(state, POD) else "are not recorded"
+        yield f"the jobs of namespaces that {unknown} are not listed"
     read = _kinds_read(state, namespace, recorded)
     if state.observed is not None and not read:
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"
-    elif refused := [kind.resource for name in READER_OF if (kind := refused_kind(state, kind_word(name)))]:
-        yield f"{', '.join(dict.fromkeys(refused))} could not be read, so one that has no Pods is not listed"
+    elif refused := [
+        reader.declared.kind.resource
+        for reader in READER_OF.values()
+        if is_forbidden(state, reader.declared.kind)
+        and not any(is_kind_read(state, reader.declared, place) for place in recorded or [namespace or ""])
+    ]:
+        yield f"{', '.join(refused)} could not be read, so one that has no Pods is not listed"
 
 
 def _not_looked_at(state: State, namespace: str | None, recorded: set[str] | None) -> str:

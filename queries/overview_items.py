@@ -35,6 +35,7 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     for each reason why the list may not be whole. `not_watched` is as for `why`. Unless it
     `has_read_pods`, an empty list does not show that no job waits. `not_looked_at` is a sentence about the
     kinds of job that were not read; it is empty without Pods, and in a cluster that ganger simulates.
+    It `is_restricted` if the API server refused to list the Pods of all namespaces.
     """
 
     at: LogMoment
@@ -44,6 +45,7 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     has_read_pods: bool = True
     not_watched: tuple[str, ...] | UnsetType = UNSET
     not_looked_at: str = ""
+    is_restricted: bool = False
 
     @property
     def is_whole(self) -> bool:

@@ -22,6 +22,7 @@ from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
+from ganger.live.advising.missing_rights import summed_up
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.past.timeline import DAY
 from ganger.queries.quota.tree import has_queues
@@ -103,7 +104,7 @@ class PageFrame:
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
         self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
         if state.observed is not None and access_of(request).sees_all:  # they can quote files and kubectl
-            self._values["unread"] = state.observed.lacks
+            self._values["unread"] = summed_up(state.observed.lacks)
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 

@@ -118,7 +118,7 @@ def _presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]
 
 def _figures(found: Report) -> Iterator[KeyFigure]:
     hours, waits = found.gpu_hours, found.total.wait_seconds
-    if hours.allocatable:
+    if hours.allocatable and found.knows_free_gpus:
         yield KeyFigure(percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
         yield KeyFigure(percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited")
     if found.total.jobs:

@@ -63,7 +63,8 @@ def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[st
         time = short_time(rfc3339(edges[column]), seconds=step < 60 * SECOND)
         used, had, wanted = (_number(each[column]) for each in (in_use, series.allocatable, series.waiting))
         names = "".join(f"\n{name}: {_number(means[column])}" for name, means in parts if means[column])
-        return f"{time}: {used} of {had} GPUs allocated, {wanted} waiting{names}"
+        of_all = f" of {had}" if any(series.allocatable) else ""  # the Nodes may not have been read
+        return f"{time}: {used}{of_all} GPUs allocated, {wanted} waiting{names}"
 
     return GpuChart(
         layers=[
@@ -71,7 +72,7 @@ def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[st
             for index, (name, _) in enumerate(parts)
         ],
         allocatable=_path(places, series.allocatable, top),
-        most_allocatable=_number(max(series.allocatable)),
+        most_allocatable=_number(max(series.allocatable)) if any(series.allocatable) else "",
         scale=scale,
         waiting=_path(places, series.waiting, most),
         waiting_scale=waiting_scale,

@@ -196,6 +196,7 @@ class ReportAnswer(ToolAnswer):
     since: str
     until: str
     gpu_hours: dict[str, float] = Field(description="What Pods requested, not what they computed.")
+    knows_free_gpus: bool = Field(True, description="If false, ignore the allocatable and idle hours.")
     total: dict[str, Any]
     items: list[dict[str, Any]] = Field(description="By job, the longest waits are first.")
 

@@ -286,11 +286,12 @@ def _load(
 
 def _load_of_running(observed: ObservedCluster, opened: ExitStack) -> "Load":
     from ganger.cli.observing import sources_of
+    from ganger.live.advising.missing_rights import summed_up
     from ganger.live.reading.files import Tally
     from ganger.replay.planning.saved_load import load_of_listed
 
     (source,) = sources_of(observed, (), opened, tally := Tally())
     load = load_of_listed(source, "the cluster")
-    for sentence in (*tally.notes, *source.lacks):
+    for sentence in (*tally.notes, *summed_up(source.lacks)):
         note(sentence)
     return load

@@ -110,7 +110,10 @@ def command(
 
     if settings.observed is not None:
         words = _with_full_kind(words, settings.observed)
-        settings = replace(settings, observed=replace(settings.observed, kind=split_name(words).kind or ""))
+        observed, name = settings.observed, split_name(words)
+        if name.namespace and not observed.files:  # it may be the only namespace that the user can read
+            observed = replace(observed, namespace=name.namespace)
+        settings = replace(settings, observed=replace(observed, kind=name.kind or ""))
     target = AskedName(words, namespace, options.is_given("namespace"))
     if server is not None and split_name(words).kind is None:
         target = _found_on_server(target, settings, server, at)
@@ -134,7 +137,8 @@ def _print_overview(
         jobs = questions.overview(namespace, at=at)
     for sentence in out_of_date(jobs.not_watched):
         note(sentence)
-    for sentence in jobs.lacks:
+    has_noted_rights = jobs.is_restricted and settings.observed is not None
+    for sentence in () if has_noted_rights else jobs.lacks:
         note(sentence)
     if output:
         print_data(jobs, output)

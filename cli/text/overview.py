@@ -21,7 +21,8 @@ def render_overview(jobs: UnstartedJobs) -> Text:
     if count:
         page.line(f"{so_many(count, 'job')}{where} {jobs.verb} started")
     else:
-        page.line(jobs.if_empty, " `-A` asks about all namespaces." if where and jobs.has_read_pods else "")
+        has_more = where and jobs.has_read_pods and not jobs.is_restricted
+        page.line(jobs.if_empty, " `-A` asks about all namespaces." if has_more else "")
         if jobs.not_looked_at:
             page.line(jobs.not_looked_at)
     if count:

@@ -50,7 +50,7 @@ def not_judged_for(
     If ganger refused them at the time of the refusal, the scheduler lacked room: then quota did not decide.
     `state` can be that of a `copy` of the cluster.
     """
-    if refused_then is False and lacks_other_namespaces(state):
+    if lacks_other_namespaces(state, for_certain=refused_then is not False):
         yield UNREAD_PODS
     yield from dict.fromkeys(
         VOLUMES if kind in VOLUME_KINDS else RESOURCE_CLAIMS for kind in unread_kinds(state, pods)

@@ -58,6 +58,9 @@ _JUDGED = (
 """How the reasons begin that ganger judges, too, or that name no cause: those of older schedulers, rejections
 of a whole gang, and what preemption found."""
 
+_OF_NAMED_CLAIM = 'persistentvolumeclaim "'
+_CLAIM_NOT_FOUND = re.compile(rf'{_OF_NAMED_CLAIM}[^"]*" not found')
+
 _OF_VOLUMES = (
     volume_binding.UNBOUND_IMMEDIATE,
     volume_binding.OUT_OF_REACH,
@@ -66,7 +69,7 @@ _OF_VOLUMES = (
     volume_restrictions.CLAIM_IN_USE,
     volume_zone.OTHER_ZONE,
     "node(s) had volume node affinity conflict",
-    'persistentvolumeclaim "',
+    _OF_NAMED_CLAIM,
 )
 """The limit of a node is not among them: kube-scheduler also counts in-tree disks, and ganger does not."""
 
@@ -74,6 +77,11 @@ _OF_DEVICES = (
     dynamic_resources.CANNOT_ALLOCATE,
     dynamic_resources.NOT_AVAILABLE,
     dynamic_resources.INVALID_POOLS,
+)
+
+_OF_KAI = (
+    "node is unschedulable",
+    *(f"node(s) didn't have enough resources{each}" for each in ("", ": GPUs", ": GPU memory")),
 )
 
 _KINDS_BEHIND = {
@@ -135,6 +143,32 @@ def are_fixed_phrases(reasons: Iterable[str]) -> bool:
     return all(each.lstrip("0123456789 ") in (*_OF_VOLUMES, *_OF_DEVICES, *_KINDS_BEHIND) for each in reasons)
 
 
+def known_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
+    """The reasons for which nodes refuse `pods`, with their counts: `2 Insufficient nvidia.com/gpu`.
+
+    Any other word could be a name of another tenant. So each reason is cut to the fixed words of
+    kube-scheduler, and the list is empty if a reason is not known.
+    """
+    requested = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests}
+    phrases = {*_JUDGED, *_OF_VOLUMES, *_OF_DEVICES, *_KINDS_BEHIND, *_OF_KAI, *map(shortage, requested)}
+    phrases -= {shortage(""), _OF_NAMED_CLAIM}
+    found = []
+    for count, reason in _listed_reasons(_in_common_form(message)):
+        if _CLAIM_NOT_FOUND.fullmatch(reason):
+            found.append("persistentvolumeclaim not found")
+        elif phrase := max(filter(reason.startswith, phrases), key=len, default=""):
+            found.append(count + phrase)
+        else:
+            return []
+    return found
+
+
+def _in_common_form(message: str) -> str:
+    """The list of Volcano or KAI as kube-scheduler writes it. KAI has a line for each reason."""
+    message = re.sub("nodes are unavailable: |enough resources were found: ", _BEFORE_REASONS, message)
+    return re.sub(r"\.? ?\n(?=\d+ )", ", ", message)
+
+
 def unread_behind(state: State, reason: str) -> list[Kind]:
     """The kinds that the cluster has, as `reason` shows, and that were not read."""
     return [
@@ -153,15 +187,19 @@ def unjudged_reasons(messages: Iterable[str]) -> tuple[str, ...]:
 def _unjudged(message: str) -> Iterator[str]:
     if step := _AFTER_THE_CHOICE.search(message):
         yield f"{step[0]} failed"
+    if _BEFORE_REASONS not in message and _OF_EXTENDER.search(message):
+        yield "a scheduler extender failed"
+    yield from (
+        count + reason for count, reason in _listed_reasons(message) if not reason.startswith(_JUDGED)
+    )
+
+
+def _listed_reasons(message: str) -> Iterator[tuple[str, str]]:
+    """Each count with its space, and its reason. A reason that is about all nodes has no count."""
     _, found, rest = message.partition(_BEFORE_REASONS)
-    if not found:
-        if _OF_EXTENDER.search(message):
-            yield "a scheduler extender failed"
-        return
-    for item in rest.partition(". ")[0].removesuffix(".").split(", "):
-        count, _, reason = item.partition(" ")
-        if not (reason if count.isdecimal() else item).startswith(_JUDGED):
-            yield item
+    for item in rest.partition(". ")[0].removesuffix(".").split(", ") if found else ():
+        count, space, reason = item.partition(" ")
+        yield (count + space, reason) if count.isdecimal() else ("", item)
 
 
 def kind_of_reason(reason: str) -> CauseKind:

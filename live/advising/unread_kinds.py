@@ -8,10 +8,9 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
+from ganger.live.advising.missing_rights import forbidden_resources, is_forbidden
 from ganger.live.jobs.owners import kind_word
 
-MISSING_LIST_RULE: Final = "Missing in a ClusterRole: `list` on "
-"""In `lacks` of an observed cluster, it comes before the resources that were forbidden."""
 _IF_STARTED: Final = ", unless it has only just started"
 
 
@@ -42,25 +41,20 @@ def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
     """The rule of RBAC that lets ganger read the unread `kinds`; None if it did not ask an API server."""
     if (observed := state.observed) is None:
         return None
-    if observed.source == "watch" and (NODE.name, "") in state.listed:  # only a recorder lists and watches
+    is_recorded = observed.source == "watch" and (NODE.name, "") in state.listed  # it lists and watches
+    if is_recorded and not forbidden_resources(state):
         resources = ", ".join(kind.resource for kind in kinds)
         return f"the ClusterRole of the recorder needs `list` and `watch` on {resources}{_IF_STARTED}"
-    refused = _refused_resources(state)
-    resources = ", ".join(kind.resource for kind in kinds if kind.resource in refused)
+    resources = ", ".join(kind.resource for kind in kinds if is_forbidden(state, kind))
     return f"your ClusterRole needs `list` on {resources}" if resources else None
 
 
 def refused_kind(state: State, word: str) -> Kind | None:
     """The kind that an API server did not let ganger list, by its `kind_word`."""
-    for plural, _, group in (each.partition(".") for each in _refused_resources(state)):
+    for plural, _, group in (each.partition(".") for each in forbidden_resources(state)):
         if kind_word(plural) == word:
             return Kind(name=word, group=group, versions=(), plural=plural)
     return None
-
-
-def _refused_resources(state: State) -> list[str]:
-    lacks = () if state.observed is None else state.observed.lacks
-    return [resource for lack in lacks for resource in lack.partition(MISSING_LIST_RULE)[2].split(", ")]
 
 
 def _with_kubectl(kinds: Iterable[Kind]) -> str:
@@ -73,7 +67,11 @@ def about_unread(state: State, kinds: Sequence[Kind]) -> str:
     slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
     missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
     sentences = [f"ganger does not understand ResourceSlice {named(slices)}"] if slices else []
-    return ". ".join([*sentences, how_to_read(missing)] if missing else sentences)
+    if forbidden := [kind.plural for kind in missing if is_forbidden(state, kind)]:
+        sentences.append(f"ganger could not read {', '.join(dict.fromkeys(forbidden))}")
+    if allowed := [kind for kind in missing if not is_forbidden(state, kind)]:
+        sentences.append(how_to_read(allowed))
+    return ". ".join(sentences)
 
 
 def needs_devices(state: State, pod: Pod) -> bool:

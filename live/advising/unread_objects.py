@@ -10,6 +10,7 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
+from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
 from ganger.worker.cluster import Cluster
 
 LISTS: Final = ("objects", "api")
@@ -37,7 +38,8 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     if not state.node_records and not any(
         cluster.log.of_type(NodeAdded.__name__, until=state.position, limit=1)
     ):
-        return UnreadNodes(f"no Node was read. {_SAVE_NODES}", all_of_them=True)
+        advice = "" if is_forbidden(state, NODE) else f". {_SAVE_NODES}"
+        return UnreadNodes(f"no Node was read{advice}", all_of_them=True)
     if is_list(state):
         return None
     names = sorted(_used_but_never_read(cluster, state))
@@ -50,7 +52,7 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
 
 def has_read_pods(cluster: Cluster, state: State) -> bool:
     """Whether a Pod that `state` lacks does not exist. A file shows that only by another Pod."""
-    if state.observed is None or state.pods:
+    if state.observed is None or state.pods or own_namespaces(state):
         return True
     is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
     is_listed = _has_asked_server(state) and not is_refused
@@ -58,9 +60,9 @@ def has_read_pods(cluster: Cluster, state: State) -> bool:
 
 
 def recorded_namespaces(state: State) -> set[str] | None:
-    """The namespaces that a recorder with `-n` is known to have read; None for any other log."""
+    """The namespaces that a recorder with `-n` or a user with few rights is known to have read; else None."""
     if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
-        return None
+        return own_namespaces(state) or None
     return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
 
 
@@ -75,7 +77,7 @@ def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
     An API server says what it does not list, and so does `ganger dump`. In other lists, Pods of only one
     namespace are the sign, which is not certain.
     """
-    if state.observed is not None and SOME_NAMESPACES in state.observed.lacks:
+    if own_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
         return True
     is_told = is_list(state) and _has_asked_server(state)
     if state.observed is not None and (state.observed.source == "api" or is_told):

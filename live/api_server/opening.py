@@ -1,7 +1,7 @@
 """Opens a running cluster as a source of observations, without a change to it."""
 
 import os
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from difflib import get_close_matches
 from http import HTTPStatus
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NODE, Kind, known_kind
 from ganger.domain.log.events import KindListed
-from ganger.live.advising.unread_kinds import MISSING_LIST_RULE
+from ganger.live.advising.missing_rights import ASK_A_SERVER, sentences_about
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.discovery import served_kinds
 from ganger.live.api_server.errors import ClusterError, RequestRefused
@@ -204,9 +204,10 @@ def _begun(
                 break
         else:
             read_in[kind] = None
-    lacks += _lacks(read_in, optional)
+    lacks += sentences_about(read_in, optional)
     if not begun:
-        text = f"{client.who} lets this user read nothing: {lacks[0]}"
+        advice = f"name your namespace with -n, or {ASK_A_SERVER}"
+        text = f"{client.who} lets this user read nothing in namespace {namespace}: {advice}"
         raise RequestRefused(text, code=HTTPStatus.FORBIDDEN)
     return begun, lacks
 
@@ -219,29 +220,6 @@ def _allowed(client: ApiClient, collection: Collection) -> Page | None:
         if error.code != HTTPStatus.FORBIDDEN:
             raise
         return None
-
-
-def _lacks(read_in: Mapping[Kind, str | None], optional: Container[str]) -> Iterator[str]:
-    """A sentence for each kind that was read in one namespace or in none.
-
-    Volumes and devices share one, and so do the `optional` resources.
-    """
-    for kind, place in read_in.items():
-        if kind.resource not in CLAIM_RESOURCES and kind.resource not in optional:
-            yield _lack(kind, place)
-    for what, among in (("volumes and devices", CLAIM_RESOURCES), ("jobs, policies and Events", optional)):
-        if resources := ", ".join(kind.resource for kind in read_in if kind.resource in among):
-            yield f"not all {what} could be read. {MISSING_LIST_RULE}{resources}"
-
-
-def _lack(kind: Kind, namespace: str | None) -> str:
-    """What is not known of `kind` since a rule is missing: all of it, or what is outside of `namespace`.
-
-    It begins with the resource, which `lacks_other_namespaces` looks for.
-    """
-    read = "could not be read" if namespace is None else f"were read in namespace {namespace} only"
-    rule = f'`list` on `{kind.plural}` in API group "{kind.group}"'
-    return f"{kind.resource} {read}. Missing in a ClusterRole: {rule}"
 
 
 def _with_owners(

@@ -6,7 +6,7 @@ next one goes on where the log ends. While the store is away, the loop waits, an
 
 import logging
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from functools import partial
 from http import HTTPStatus
 from threading import Event as Flag
@@ -79,6 +79,7 @@ class OtherNamespaces(GangerError):
 class Recorder:
     """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
 
+    The resources that are `left_out` are never asked for. Then `lacks` says all that the record lacks.
     With `hook`, that has a part in each turn in place of the advice. A wrong clock is then not waited
     for, but raises ClockWrong: another replica may have a right one.
     Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
@@ -90,6 +91,8 @@ class Recorder:
         client: ApiClient,
         *,
         namespaces: Sequence[str] = (),
+        left_out: Container[str] = (),
+        lacks: Sequence[str] = (),
         keep: Keep = "scheduling",
         hook: SchedulerHook | None = None,
         progress: RecorderProgress | None = None,
@@ -99,13 +102,15 @@ class Recorder:
         self._hook = hook
         self._cluster = cluster
         self._now = cluster.clock.now
-        self._collections = collections_of(client, namespaces)
+        self._collections = collections_of(client, namespaces, left_out)
         for collection in self._collections:
             if collection.kind.name == POD.name:
                 _check_allowed(client, collection)
         identity, minor = uid_of_cluster(client), minor_of_cluster(client)
         self._clock_check = clock_check or ClockCheck(cluster, client.server_time)
-        self._writer = self._take_over(identity, keep, [SOME_NAMESPACES] if namespaces else [], minor)
+        self._writer = self._take_over(
+            identity, keep, lacks or ([SOME_NAMESPACES] if namespaces else []), minor
+        )
         versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
         with self.progress.changing() as figures:
@@ -134,6 +139,7 @@ class Recorder:
             now=self._now,
             versions=versions,
             awaited=self._awaited,
+            left_out=left_out,
         )
         self._reflectors.minor = minor
         self._tick_s = TICK_S

@@ -1,7 +1,7 @@
 """A thread with a reflector for each kind that the cluster serves, also for kinds that come later."""
 
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import closing
 from threading import Event, Thread
 from typing import Final, NamedTuple
@@ -24,11 +24,14 @@ STOP_S: Final = 0.2
 log = logging.getLogger("ganger.recorder")
 
 
-def collections_of(client: ApiClient, namespaces: Sequence[str]) -> list[Collection]:
+def collections_of(
+    client: ApiClient, namespaces: Sequence[str], left_out: Container[str] = ()
+) -> list[Collection]:
     """What there is to follow, in `namespaces` or, without any, everywhere. Raises ClusterError."""
     return [
         Collection(kind, namespace)
         for kind in needed_kinds(served_kinds(client, GROUPS))
+        if kind.resource not in left_out
         for namespace in (namespaces if kind.namespaced and namespaces else [None])
     ]
 
@@ -55,12 +58,14 @@ class Reflectors:
         now: Callable[[], int],
         versions: Mapping[Scope, str],
         awaited: frozenset[Scope] = frozenset(),
+        left_out: Container[str] = (),
     ) -> None:
         self.failure: Exception | None = None
         self.minor = 0
         """The minor version that the API server has named last."""
         self._client = client
         self._namespaces = namespaces
+        self._left_out = left_out
         self._put = put
         self._identity = identity
         self._now = now
@@ -90,7 +95,7 @@ class Reflectors:
     def _discover(self, every_s: float) -> None:
         while not self._stopped.wait(every_s):
             try:
-                self._follow(collections_of(self._client, self._namespaces))
+                self._follow(collections_of(self._client, self._namespaces, self._left_out))
                 self.minor = minor_of_cluster(self._client)
             except ClusterError as error:
                 if not self._stopped.is_set():

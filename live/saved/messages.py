@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
+from ganger.live.advising.missing_rights import refused_to_kubectl
 from ganger.live.read_kinds.registry import READ_KINDS
 from ganger.live.saved.mapped_text import Text
 
@@ -67,4 +68,4 @@ def forbidden_in(messages: Iterable[str]) -> Iterator[str]:
             kind = KIND_NAMES.get(plural, "")
             kinds = kind + plural[len(kind) :] if plural.startswith(kind.lower()) else plural
             where = f" of namespace {namespace}" if namespace else ""
-            yield f"{kinds}{where} were not read: the user who saved the objects may not list {plural}"
+            yield refused_to_kubectl(kinds + where, plural)

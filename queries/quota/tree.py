@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
+from ganger.live.advising.missing_rights import forbidden_resources
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
 from ganger.worker.cluster import Cluster
@@ -82,7 +83,8 @@ def _systems(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
 def _why_no_queues(state: State) -> str:
     if state.observed is None:
         return "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
-    return "No queue of Kueue, Volcano or KAI was read. `ganger dump-command` prints how to save them, too."
+    advice = "" if forbidden_resources(state) else " `ganger dump-command` prints how to save them, too."
+    return f"No queue of Kueue, Volcano or KAI was read.{advice}"
 
 
 def _in_order(queues: Sequence[QuotaQueue]) -> Iterator[QuotaQueue]:

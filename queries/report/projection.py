@@ -13,12 +13,14 @@ import msgspec
 
 from ganger.domain.errors import Expired
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces
+from ganger.live.advising.missing_rights import is_forbidden
+from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces, unread_nodes
 from ganger.queries.past.gaps import OVERDUE_US, gaps_between
 from ganger.queries.past.timeline import DAY
 from ganger.queries.report.rows import Capacity, JobRow, Projection
@@ -76,10 +78,14 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
         notes.append(
             f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
         )
-    if lacks_other_namespaces(cluster.state, for_certain=True):
+    lacks_pods = lacks_other_namespaces(cluster.state, for_certain=True)
+    if lacks_pods and not is_forbidden(cluster.state, POD):  # else the note about missing rights says it
         notes.append("The Pods of some namespaces were not read, so their GPUs count as free.")
+    lacks_nodes = (
+        observed is not None and not cluster.state.node_records and unread_nodes(cluster, cluster.state)
+    )
     notes += _gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
-    return Projection(begin, end, jobs, capacity, tuple(notes))
+    return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes))
 
 
 def _of_memory(cluster: Cluster) -> _Folded:

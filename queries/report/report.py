@@ -82,6 +82,7 @@ def report_of(
         groups=_groups(sums, by, projection.jobs),
         total=total.group("total"),
         notes=tuple(notes),
+        knows_free_gpus=projection.knows_free_gpus,
     )
 
 

@@ -71,3 +71,4 @@ class Projection(NamedTuple):
     jobs: Sequence[JobRow]
     capacity: Sequence[Capacity]
     notes: tuple[str, ...] = ()
+    knows_free_gpus: bool = True

@@ -11,6 +11,10 @@ from ganger.queries.report.totals import GpuHours, Report, ReportGroup
 def summary_of(report: Report) -> list[str]:
     """How many GPU-hours jobs had, how long jobs waited and for what, and what was wasted."""
     hours, total = report.gpu_hours, report.total
+    if not report.knows_free_gpus:
+        had = f"{readable_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
+        used = f"From {report.since} to {report.until}, the jobs that were read had {had}."
+        return [used, *_waits(total), "ganger cannot tell how many of the cluster's GPUs were idle."]
     share = f" ({percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
     used = (
         f"From {report.since} to {report.until}, jobs had {readable_hours(hours.allocated)} "

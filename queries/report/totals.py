@@ -59,7 +59,11 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):
-    """`since` and `until` are the part of the window that the source has."""
+    """`since` and `until` are the part of the window that the source has.
+
+    `knowsFreeGpus` is false if the Nodes, or the Pods of some namespaces, were not read. Then `allocatable`
+    and `idleWhileJobsWaited` count only what was read.
+    """
 
     since: str
     until: str
@@ -67,3 +71,4 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     groups: tuple[ReportGroup, ...]
     total: ReportGroup
     notes: tuple[str, ...]
+    knows_free_gpus: bool = True

@@ -143,7 +143,7 @@ def test_with_rights_in_one_namespace_the_given_one_is_read(ganger: Ganger, fold
         told = ganger(
             "get", "pods", "-n", "research", "--kubeconfig", str(write_kubeconfig(folder, server.url))
         )
-    assert "pods were read in namespace research only" in told.err
+    assert "only namespace research could be read" in told.err
 
 
 def test_a_file_and_the_running_cluster(ganger: Ganger, folder: Path, kubeconfig: Path) -> None:

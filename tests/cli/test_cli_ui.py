@@ -2,51 +2,21 @@
 
 import signal
 import socket
-import subprocess
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
-import httpx2
 import pytest
 
 from ganger.domain.kube.kinds import NODE, POD
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.cli_world import Ganger
-from support.commands.forking import Forked
-from support.commands.serving import GANGER, TIMEOUT_S
+from support.commands.ui_process import client_of, running, stop
 from support.objects.build import node, pod
 from support.paths import REPO
 from support.running.api_world import PODS
 from support.stores.growing import wait_for
 
 SAVED = str(REPO / "examples" / "clusters" / "kueue-lent.json")
-
-
-@contextmanager
-def running(folder: Path, *words: str, browser: str = "") -> Iterator[Forked]:
-    """It runs in an empty folder, which is also that of temporary files, and has to leave it empty."""
-    (own := folder / "own").mkdir()
-    environment = {"PATH": str(own), "TMPDIR": str(own), "BROWSER": browser}
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    with Forked([GANGER, "ui", *words], cwd=own, env=environment, text=True, **pipes) as process:
-        try:
-            yield process
-        finally:
-            process.kill()
-    assert list(own.iterdir()) == []
-
-
-def client_of(process: Forked) -> httpx2.Client:
-    url = process.stdout.readline()
-    assert url.startswith("http://127.0.0.1:"), process.stderr.read()
-    return httpx2.Client(base_url=url.removesuffix("/ui\n"), trust_env=False, timeout=TIMEOUT_S)
-
-
-def stop(process: Forked, number: int = signal.SIGTERM) -> int:
-    process.send_signal(number)
-    return process.wait(TIMEOUT_S)
 
 
 def test_a_file_is_shown_as_of_its_own_time(tmp_path: Path) -> None:

@@ -50,6 +50,7 @@ def command(
     """
     from ganger.cli.files import counted
     from ganger.cli.whole_files import whole_or_not_at_all
+    from ganger.live.advising.missing_rights import summed_up
     from ganger.live.api_server.opening import open_cluster
     from ganger.live.reading.dumping import write_dump
     from ganger.live.reading.files import Tally
@@ -73,5 +74,5 @@ def command(
         else:
             with whole_or_not_at_all(output, private=True) as part, open_archive(part, "w") as file:
                 write_dump(source, file)
-    for sentence in (f"saved {counted(tally.read) or 'no objects'}", *tally.notes, *source.lacks):
+    for sentence in (f"saved {counted(tally.read) or 'no objects'}", *tally.notes, *summed_up(source.lacks)):
         note(sentence)

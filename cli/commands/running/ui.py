@@ -6,6 +6,7 @@ import time
 import webbrowser
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -41,6 +42,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
     """Open the web page of a saved or running cluster.
 
     It only reads, listens on loopback, and runs until it is interrupted. It leaves no file behind.
+    If you may not read all namespaces, it shows the namespace of the context.
     """
     if (observed := settings.observed) is None:
         raise click.UsageError("give -f FILE or --context NAME; `ganger serve` has the page of a store")
@@ -56,11 +58,13 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
         endpoint = opened.enter_context(open_endpoint(serving, DEFAULT_CLUSTER))
         run: Callable[[], object]
-        if observed.files:
-            recorder = None
-            run = partial(serve_saved, opened.enter_context(open_observed(observed)), endpoint)
+        if observed.files or (followed := _followed(observed, namespaces, opened)) is None:
+            recorder, once = None, replace(observed, namespace=next(iter(namespaces), None))
+            run = partial(serve_saved, opened.enter_context(open_observed(once)), endpoint)
+            if not observed.files:
+                note("the Pods cannot be watched, so the page stays at this moment")
         else:
-            store, recorder, context = _followed(observed, namespaces, opened)
+            store, recorder, context = followed
             endpoint = endpoint._replace(title=context)
             run = partial(serve, store, DEFAULT_CLUSTER, endpoint, worker=False)
         ending = opened.enter_context(Ending(working=True))
@@ -80,20 +84,30 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
 
 def _followed(
     observed: ObservedCluster, namespaces: tuple[str, ...], opened: ExitStack
-) -> "tuple[str, Recorder, str]":
-    """A store in a folder that goes with `opened`, its recorder, which does not run yet, and the context."""
+) -> "tuple[str, Recorder, str] | None":
+    """A store in a folder that goes with `opened`, its recorder, which does not run yet, and the context.
+
+    None if the user may not watch the Pods.
+    """
     from ganger.cli.open_cluster import open_for_writing
+    from ganger.live.advising.missing_rights import summed_up
     from ganger.live.api_server.client import ApiClient
     from ganger.live.api_server.opening import find_access
+    from ganger.live.api_server.watch_rights import watch_rights
     from ganger.live.recording.recorder import Recorder
 
     access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     client = opened.enter_context(closing(ApiClient(access)))
+    if (rights := watch_rights(client, namespaces, access.namespace)) is None:
+        return None
     store = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "followed.db")
     cluster = opened.enter_context(open_for_writing(Settings(str(store), DEFAULT_CLUSTER), durable=False))
     opened.enter_context(notes_from("ganger.recorder"))
-    recorder = Recorder(cluster, client, namespaces=namespaces)
-    note(f"following {client.who}")
+    recorder = Recorder(
+        cluster, client, namespaces=rights.namespaces, left_out=rights.forbidden, lacks=rights.lacks
+    )
+    for sentence in (f"following {client.who}", *summed_up(rights.lacks)):
+        note(sentence)
     return str(store), recorder, access.name
 
 

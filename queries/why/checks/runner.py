@@ -1,29 +1,23 @@
 """Runs the checks of all stages on a Case."""
 
 from collections.abc import Iterator, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import headline_first
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import plural
+from ganger.live.advising.missing_rights import is_forbidden
 from ganger.live.advising.not_judged import QUOTA
 from ganger.live.advising.unread_kinds import how_to_get
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.queries.why.checks.queue.by_objects import passes_gang_queue
 from ganger.queries.why.checks.registry import checks_of
 from ganger.queries.why.checks.started import has_started
-
-_PODS_NOT_READ: Final = Finding(
-    code="controller.podsNotRead",
-    status=Effect.UNKNOWN,
-    topic=Topic.PODS_NOT_READ,
-    summary=("cannot tell whether it has Pods",),
-    clauses=((NO_PODS,), ("save them with `kubectl get pods -A -o yaml`, and give that file, too",)),
-)
 
 
 def findings_of(case: Case) -> list[Finding]:
@@ -34,11 +28,12 @@ def findings_of(case: Case) -> list[Finding]:
     for check in every:
         if check.is_last_resort and not any(finding.is_blocking for finding in found):
             found += check.run(case)
+    found = without_forbidden_commands(case.state, found)
     unread = [finding for stage, some in checks.items() for finding in _not_read(case, stage, some)]
     if _depends_on_unread_pods(case, found):
         ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))
         doubts = (each for each in found if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN))
-        return [*doubts, _PODS_NOT_READ, *headline_first([*ahead, *unread])]
+        return [*doubts, _pods_not_read(case), *headline_first([*ahead, *unread])]
     is_told = any(each.is_blocking or each.not_judged or each.doubts_start for each in found)
     if not is_told and not has_started(case, found):
         found.insert(0, _nothing_found(case))
@@ -54,6 +49,17 @@ def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:
     is_certain = any(each.is_blocking and (each.said or not _is_about_absence(each)) for each in found)
     is_elsewhere = any(each.code in ("controller.managedElsewhere", "queue.sentElsewhere") for each in found)
     return not (is_certain or is_elsewhere or has_started(case, found))
+
+
+def _pods_not_read(case: Case) -> Finding:
+    save = "save them with `kubectl get pods -A -o yaml`, and give that file, too"
+    return Finding(
+        code="controller.podsNotRead",
+        status=Effect.UNKNOWN,
+        topic=Topic.PODS_NOT_READ,
+        summary=("cannot tell whether it has Pods",),
+        clauses=((NO_PODS,),) if is_forbidden(case.state, POD) else ((NO_PODS,), (save,)),
+    )
 
 
 def _is_about_absence(finding: Finding) -> bool:

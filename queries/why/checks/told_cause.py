@@ -1,32 +1,64 @@
 """A message that tells is the cause where ganger itself cannot tell."""
 
 from collections.abc import Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.kinds import NODE
+from ganger.live.advising.missing_rights import is_forbidden
+from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS
+from ganger.live.advising.same_cause import causes_in
+from ganger.live.advising.unjudged_reasons import known_reasons
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.scheduling_unit import Standing
 from ganger.queries.why.case.warnings import warnings_about
 from ganger.queries.why.checks.scheduling.placement_words import its_pods
 from ganger.queries.why.checks.started import has_started
 
+_NEXT_STEPS: Final = {
+    CauseKind.RESOURCES: "request less of what is insufficient, or ask your administrator for capacity",
+    CauseKind.AFFINITY: "check the nodeSelector and the affinity of its Pods",
+    CauseKind.VOLUMES: "check the PersistentVolumeClaims of its Pods",
+    CauseKind.RESOURCE_CLAIMS: "check the ResourceClaims of its Pods",
+    CauseKind.TAINTS: "ask your administrator what the taints of the nodes mean",
+}
+"""The first cause that a scheduler names gives the step. Taints are last: most clusters have some."""
+
 
 def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings` for a reader. A trial cannot see a message end, so remedies are tested without this step."""
-    if not findings or findings[0].status is not Effect.UNKNOWN or has_started(case, findings) is not False:
+    if findings and findings[0].code == "controller.notResumed" and not case.job.groups:
+        from ganger.queries.why.checks.unread_workload import with_warning_of_workload
+
+        return [with_warning_of_workload(case, findings[0]), *findings[1:]]
+    doubt = _main_doubt(findings)
+    if doubt is None or has_started(case, findings) is not False:
         return list(findings)
-    doubt, *others = findings
-    if (told := _refusal(case, doubt) or _warning(case, doubt)) is None:
+    others = [each for each in findings if each is not doubt]
+    if (told := _refusal(case, doubt) or (_warning(case, doubt) if doubt is findings[0] else None)) is None:
         return list(findings)
     if doubt.topic is Topic.NO_CAUSE:
         return [told, *others]
     if doubt.code == "scheduling.notJudged":
         doubt = replace(doubt, summary=("ganger cannot confirm this",))
-        if _is_guess(case):
+        if _is_guess(case) or is_forbidden(case.state, NODE):  # the note about missing rights says it
             doubt = replace(doubt, repeats=(told.code,))
     return [told, doubt, *others]
+
+
+def _main_doubt(findings: Sequence[Finding]) -> Finding | None:
+    """The headline if it is a doubt, or the doubt about a Pod for which a controller may wait."""
+    for each in findings:
+        is_unread = not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(each.not_judged)
+        if each.status is Effect.UNKNOWN and (each is findings[0] or (is_unread and each.said)):
+            return each
+        if each.is_blocking and (each.stage, each.status) != (Stage.CONTROLLER, Effect.WAITS):
+            break
+    return None
 
 
 def _refusal(case: Case, doubt: Finding) -> Finding | None:
@@ -40,7 +72,11 @@ def _refusal(case: Case, doubt: Finding) -> Finding | None:
         return None
     pods = its_pods(case, len(case.job.pending), "is refused", "are refused") if case.job.pending else ()
     summary = (*pods, f" by {said.by}") if pods else (f"{said.by} refuses it",)
-    return replace(_told(doubt.stage, summary, (f"{said.by} gives the reason in its message",)), said=said)
+    reasons = known_reasons(said.message, unit.pods)
+    says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
+    causes = causes_in(reasons)
+    step = next((step for cause, step in _NEXT_STEPS.items() if cause in causes), "")
+    return replace(_told(doubt.stage, summary, (f"{said.by} {says}",), step), said=said)
 
 
 def _warning(case: Case, doubt: Finding) -> Finding | None:
@@ -54,13 +90,13 @@ def _warning(case: Case, doubt: Finding) -> Finding | None:
     return None
 
 
-def _told(stage: Stage, summary: Phrase, clause: Phrase) -> Finding:
+def _told(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Finding:
     return Finding(
         code=f"{stage}.reported",
         status=Effect.BLOCKS,
         summary=summary,
         clauses=(clause,),
-        remedies=(Remedy(kind="readWarning", phrase=("remove the cause that the message names",)),),
+        remedies=(Remedy(kind="readWarning", phrase=(step or "remove the cause that the message names",)),),
         is_used_by_others=None,
     )
 

@@ -1,12 +1,15 @@
 """Reading clusters that live: that of `ganger serve`, and that of a real kube-apiserver."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
 from uuid import UUID
 
 import pytest
+import yaml
 
+from ganger.domain.kube.fit_error import fit_error
 from ganger.live.api_server import lists
 from ganger.live.api_server.errors import CredentialsFailed
 from ganger.live.api_server.opening import open_cluster
@@ -14,10 +17,13 @@ from ganger.live.reading.following import follow
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.api_servers.real_api_server import RealApiServer, needs_assets, real_api_server
+from support.api_servers.real_api_server import RealApiServer, needs_assets, real_api_server, wait_until
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.cli_world import Ganger
 from support.commands.serving import serving
+from support.commands.ui_process import client_of, running, stop
 from support.objects.build import group, node, pod
+from support.paths import REPO
 
 
 class _Server(Protocol):
@@ -98,3 +104,84 @@ def test_rights_in_one_namespace_are_enough_for_it(real: RealApiServer, tmp_path
 
 def _as(real: RealApiServer, folder: Path, token: str) -> Path:
     return write_kubeconfig(folder, real.url, cluster=real.cluster, user={"token": token})
+
+
+def _account(real: RealApiServer, folder: Path, name: str, rules: Any, *, everywhere: bool = False) -> str:
+    """The kubeconfig of a user with `rules` in the new namespace `name`, where the Pod `train` is refused."""
+    home, rbac = f"/api/v1/namespaces/{name}", "/apis/rbac.authorization.k8s.io/v1"
+    named = {"metadata": {"name": name}}
+    real.post("/api/v1/namespaces", named)
+    real.post(f"{home}/serviceaccounts", named)
+    real.post(f"{rbac}/clusterroles", {**named, "rules": rules})
+    subjects = [{"kind": "ServiceAccount", "name": name, "namespace": name}]
+    bindings = "clusterrolebindings" if everywhere else f"namespaces/{name}/rolebindings"
+    real.post(
+        f"{rbac}/{bindings}",
+        {**named, "subjects": subjects, "roleRef": {"kind": "ClusterRole", "name": name}},
+    )
+    real.post(f"{home}/pods", pod("train", gpu=1) | {"metadata": {"name": "train"}})
+    refused = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+    status = {"conditions": [refused | {"message": fit_error(2, {"Insufficient nvidia.com/gpu": 2})}]}
+    merge = {"Content-Type": "application/merge-patch+json"}
+    real.client.patch(f"{home}/pods/train/status", json={"status": status}, headers=merge).raise_for_status()
+    token = real.client.post(f"{home}/serviceaccounts/{name}/token", json={}).json()["status"]["token"]
+    as_user = {"Authorization": f"Bearer {token}"}
+    wait_until(lambda: real.client.get(f"{home}/pods", headers=as_user).is_success, "the role holds")
+    config = yaml.safe_load((file := _as(real, folder, token)).read_text())
+    config["contexts"][0]["context"]["namespace"] = name
+    file.write_text(yaml.safe_dump(config))
+    return str(file)
+
+
+@pytest.fixture
+def account(real: RealApiServer, tmp_path: Path) -> Iterator[Callable[..., str]]:
+    """`_account`. Its Pod is deleted at the end, since other tests list all Pods."""
+    yield partial(_account, real, tmp_path)
+    for each in real.client.get("/api/v1/pods?fieldSelector=metadata.name=train").json()["items"]:
+        real.client.delete(f"/api/v1/namespaces/{each['metadata']['namespace']}/pods").raise_for_status()
+
+
+def _few_rules(*verbs: str) -> list[Any]:
+    return [{"apiGroups": ["", "batch"], "resources": ["pods", "jobs", "events"], "verbs": verbs}]
+
+
+def _page_and_notes(folder: Path, kubeconfig: str) -> tuple[str, list[str]]:
+    with running(folder, "--no-browser", "--kubeconfig", kubeconfig) as process, client_of(process) as client:
+        page = client.get("/ui/pods").raise_for_status().text
+        assert stop(process) == 0
+        return page, [
+            each for each in process.stderr if not each.startswith(("following", "read", "stopped"))
+        ]
+
+
+@needs_assets
+def test_a_researcher_gets_the_reason_of_the_scheduler(account, capsys, monkeypatch) -> None:
+    ganger, kubeconfig = Ganger(capsys, monkeypatch), account("asks", _few_rules("list"))
+    for words in (["pod/train"], [], ["-A"]):
+        code, out, err = ganger("why", *words, "--kubeconfig", kubeconfig)
+        _, rights = err.splitlines()
+        assert code == 1
+        assert "default-scheduler says: 2 Insufficient nvidia.com/gpu" in out
+        assert rights.startswith("missing rights: only namespace asks could be read, and no Nodes.")
+    assert "nothing in namespace other" in ganger.error("why", "-n", "other", "--kubeconfig", kubeconfig)
+
+
+@needs_assets
+@pytest.mark.processes
+@pytest.mark.parametrize("verbs", [("list", "watch"), ("list",)], ids="-".join)
+def test_ui_shows_the_namespace_of_a_researcher(account, tmp_path: Path, verbs: tuple[str, ...]) -> None:
+    page, (rights, *others) = _page_and_notes(tmp_path, account(verbs[-1], _few_rules(*verbs)))
+    assert f"/namespaces/{verbs[-1]}/pods/train" in page
+    assert page.count("missing rights") == 1
+    assert "--server" in rights
+    assert ["stays at this moment" in each for each in others] == ([] if "watch" in verbs else [True])
+
+
+@needs_assets
+@pytest.mark.processes
+def test_the_role_of_the_command_line_is_enough_for_ui(account, tmp_path: Path) -> None:
+    rules = yaml.safe_load((REPO / "deploy/cli-role.yaml").read_text())["rules"]
+    page, notes = _page_and_notes(tmp_path, account("cli", rules, everywhere=True))
+    assert notes == []
+    assert "/namespaces/cli/pods/train" in page
+    assert "Not all was read" not in page

@@ -8,6 +8,7 @@ from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import number_of, of_its, so_many
+from ganger.live.advising.missing_rights import forbidden_resources
 from ganger.live.jobs.reader import JobPart, is_active
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
@@ -124,6 +125,8 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         remedies = (Remedy(kind="checkController", phrase=(look,)),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
+    elif "workloads.kueue.x-k8s.io" in forbidden_resources(case.state):
+        clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [

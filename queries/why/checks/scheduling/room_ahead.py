@@ -12,9 +12,9 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.advising.not_judged import UNREAD_NODES
+from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
-from ganger.live.advising.unread_objects import unread_nodes
+from ganger.live.advising.unread_objects import lacks_other_namespaces, unread_nodes
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
@@ -42,6 +42,13 @@ class RoomAhead(Check):
         return unit.reported.waits_for_capacity if unit and unit.reported.holder else not case.job.missing
 
     def run(self, case: Case) -> Iterator[Finding]:
+        for found in self._among_known_pods(case):
+            if found.status is Effect.CLEARED and lacks_other_namespaces(case.state, for_certain=True):
+                yield _cannot_tell(may_decide([UNREAD_PODS]), (UNREAD_PODS,))
+            else:
+                yield found
+
+    def _among_known_pods(self, case: Case) -> Iterator[Finding]:
         unit, job = case.unit, case.job
         standing = Standing.DONE if unit is None else unit.standing
         if unit is not None and unit.reported.holder is not None and unit.group is not None:

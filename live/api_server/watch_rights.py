@@ -1,0 +1,57 @@
+"""Finds out how much of a cluster a user may follow."""
+
+from collections.abc import Sequence
+from contextlib import closing
+from http import HTTPStatus
+from typing import NamedTuple
+
+from ganger.domain.kube.kinds import POD, Kind
+from ganger.live.advising.missing_rights import sentences_about
+from ganger.live.api_server.client import ApiClient
+from ganger.live.api_server.discovery import served_kinds
+from ganger.live.api_server.errors import RequestRefused
+from ganger.live.api_server.lists import Collection
+from ganger.live.api_server.watches import newest_version, watch
+from ganger.live.reading.needed_kinds import GROUPS, needed_kinds, optional_among
+
+
+class WatchRights(NamedTuple):
+    """The `namespaces` to follow (empty for all), the resources to leave out, and sentences that say so."""
+
+    namespaces: Sequence[str]
+    forbidden: frozenset[str] = frozenset()
+    lacks: tuple[str, ...] = ()
+
+
+def watch_rights(client: ApiClient, asked: Sequence[str], own: str) -> WatchRights | None:
+    """What the user may follow of the `asked` namespaces, or of all; None if not even their Pods.
+
+    If none is asked for and the whole cluster is forbidden, it is the user's `own` namespace.
+    Raises ClusterError.
+    """
+    if not _is_refused(client, Collection(POD)):
+        return WatchRights(asked)
+    namespaces = asked or [own]
+    if any(_is_refused(client, Collection(POD, each)) for each in namespaces):
+        return None
+    kinds = needed_kinds(served_kinds(client, GROUPS))
+    read_in: dict[Kind, str | None] = {}
+    for kind in kinds:
+        places: Sequence[str | None] = namespaces if kind.namespaced else [None]
+        if all(_is_refused(client, Collection(kind, place)) for place in places):
+            read_in[kind] = None
+        elif kind.namespaced:
+            read_in[kind] = " and ".join(namespaces)
+    forbidden = frozenset(kind.resource for kind, place in read_in.items() if place is None)
+    return WatchRights(namespaces, forbidden, tuple(sentences_about(read_in, optional_among(kinds))))
+
+
+def _is_refused(client: ApiClient, collection: Collection) -> bool:
+    """Whether `list` or `watch` is forbidden. The recorder retries and reports any other refusal."""
+    try:
+        version = newest_version(client, collection)
+        with closing(client.another()) as watching:
+            watch(watching, collection, version, timeout_s=1)
+    except RequestRefused as error:
+        return error.code == HTTPStatus.FORBIDDEN
+    return False

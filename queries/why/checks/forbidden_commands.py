@@ -1,0 +1,33 @@
+"""Leaves out the commands that the API server would refuse to the user who asks."""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.kube.kinds import NODE
+from ganger.domain.state.state import State
+from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
+
+_ABOUT_NODES: Final = re.compile(r"kubectl (?:\w+ nodes?\b|cordon|uncordon|drain)")
+_NAMESPACE: Final = re.compile(r" -n ([\w-]+)")
+
+
+def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> list[Finding]:
+    """`findings`, in which a remedy with such a command is left to an administrator."""
+    own, lacks_nodes = own_namespaces(state), is_forbidden(state, NODE)
+    if not own and not lacks_nodes:
+        return list(findings)
+
+    def is_refused(command: str) -> bool:
+        is_elsewhere = "-A" in command.split() or not own.issuperset(_NAMESPACE.findall(command))
+        return bool((own and is_elsewhere) or (lacks_nodes and _ABOUT_NODES.match(command)))
+
+    def allowed(remedy: Remedy) -> Remedy:
+        if not any(map(is_refused, remedy.commands)):
+            return remedy
+        return replace(remedy, phrase=("for your administrator: ", *remedy.phrase), commands=())
+
+    return [replace(each, remedies=tuple(map(allowed, each.remedies))) for each in findings]

@@ -1,0 +1,119 @@
+"""What a researcher gets from a dump that was saved with the rights of one namespace."""
+
+import gzip
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
+from ganger.live.advising.missing_rights import refused_to_kubectl, sentences_about, summed_up
+from ganger.live.advising.unjudged_reasons import known_reasons
+from support.paths import REPO
+from support.questions.asking import REPORTS, report
+from support.suite.rounds import sample
+
+FORBIDDEN_ADVICE = re.compile(r" -A\b|kubectl \w+ node|ganger dump|[Ss]ave ")
+WORKLOAD = Kind(name="Workload", group="kueue.x-k8s.io", versions=(), plural="workloads")
+IN_KUEUE = json.loads((REPO / "examples/clusters/kueue.json").read_text())["items"]
+
+
+def saved(objects, namespace, forbidden=(NODE,)):
+    """The options that ask about such a dump of `objects`."""
+    refused = dict.fromkeys((PRIORITY_CLASS, *CLAIM_KINDS, *forbidden)) | {POD: namespace}
+    items = [
+        each
+        for each in objects
+        if each["kind"] == "Node" or each["metadata"].get("namespace") == namespace
+        if each["kind"] not in {kind.name for kind in forbidden}
+    ]
+    time = max(each["metadata"].get("creationTimestamp") or "" for each in objects)
+    facts = {"time": time, "lacks": list(sentences_about(refused, ()))}
+    Path("own.json").write_text(json.dumps({"kind": "List", "items": items, "ganger": facts}))
+    return "-f", "own.json", "-n", namespace
+
+
+def asked(name):
+    ask = json.loads((REPORTS / name / "case.json").read_text())["ask"]
+    return ask, ask[ask.index("-n") + 1]
+
+
+@pytest.mark.parametrize("name", sample(sorted(each.name for each in REPORTS.glob("*/")), every=5))
+def test_one_line_is_about_rights_and_nothing_forbidden_is_advised(ganger, name):
+    ask, namespace = asked(name)
+    _, out, err = ganger("why", *ask, *saved(report(name), namespace))
+    (line,) = (each for each in (out + err).splitlines() if re.search("rights|Role", each))
+    assert f"only namespace {namespace}" in line
+    assert "--server" in line
+    assert not FORBIDDEN_ADVICE.search(out + err)
+
+
+@pytest.mark.parametrize("forbidden", [(NODE,), ()], ids=["without Nodes", "with Nodes"])
+def test_the_report_does_not_count_the_gpus_of_the_cluster(ganger, forbidden):
+    out = ganger("report", *saved(report("fragmented"), asked("fragmented")[1], forbidden)).out
+    assert "cannot tell how many of the cluster's GPUs were idle" in out
+    assert " 0 GPU-hours" not in out
+
+
+def test_the_refusal_of_a_pod_comes_before_pods_that_do_not_exist_yet(ganger):
+    objects = json.loads(gzip.decompress((REPORTS.parent / "one_namespace/ray-no-room.json.gz").read_bytes()))
+    told = ganger("why", "rayjob/embed", *saved(objects, "lab-9bdd"), "-o", "json")
+    cause, *others = json.loads(told.out)["findings"]
+    assert cause["clauses"] == ["default-scheduler says: 4 Insufficient nvidia.com/gpu"]
+    assert "controller.podsNotMade" in [each["code"] for each in others]
+
+
+def test_an_event_gives_the_reason_of_a_forbidden_workload(ganger):
+    out = ganger("why", "job/train", *saved(IN_KUEUE, "default", (NODE, WORKLOAD))).out
+    assert "insufficient quota for nvidia.com/gpu in flavor h100" in out
+    assert not FORBIDDEN_ADVICE.search(out)
+
+
+def test_an_empty_list_does_not_advise_all_namespaces(ganger):
+    code, out, _ = ganger("why", *saved(IN_KUEUE, "empty", forbidden=()))
+    assert (code, out.splitlines()[0]) == (0, "No job in namespace empty is known to wait.")
+
+
+def test_errors_of_kubectl_share_a_line():
+    lacks = [refused_to_kubectl("Nodes", "nodes"), "a.json is empty", refused_to_kubectl("Jobs", "jobs")]
+    rights, other = summed_up(lacks)
+    assert rights.startswith("missing rights: `list` on nodes, jobs.")
+    assert other == lacks[1]
+
+
+@pytest.mark.parametrize(
+    ("reasons", "expected"),
+    [
+        (
+            "1 Too many pods, 2 node(s) were unschedulable",
+            ["1 Too many pods", "2 node(s) were unschedulable"],
+        ),
+        ("3 node(s) had untolerated taint {team: llama}", ["3 node(s) had untolerated taint"]),
+        ('persistentvolumeclaim "llama" not found', ["persistentvolumeclaim not found"]),
+        ("3 Insufficient llama", []),
+        ("1 Too many pods, 2 reserved for llama", []),
+    ],
+)
+def test_a_cause_has_only_fixed_words_of_the_scheduler(reasons, expected):
+    assert known_reasons(f"0/3 nodes are available: {reasons}. preemption: not eligible", []) == expected
+
+
+def test_each_line_of_kai_is_a_reason():
+    reasons = ["1 node(s) didn't have enough resources: GPUs", "3 node is unschedulable"]
+    assert (
+        known_reasons("no nodes with enough resources were found: {}. \n{}.".format(*reasons), []) == reasons
+    )
+
+
+def test_a_forbidden_workload_is_not_asked_for(ganger):
+    objects = [each for each in IN_KUEUE if each["kind"] != "Event"]
+    out = ganger("why", "job/train", *saved(objects, "default", (NODE, WORKLOAD))).out
+    assert "Kueue" in out
+    assert not FORBIDDEN_ADVICE.search(out)
+
+
+def test_nodes_with_unread_pods_are_not_said_to_have_room(ganger):
+    out = ganger("why", "job/train", *saved(IN_KUEUE, "default", forbidden=())).out
+    assert "its queue lacks quota" in out
+    assert "cannot tell whether there is room" in out
