@@ -43,6 +43,11 @@ class Collector(Pseudonyms):
         return text
 
 
+def is_like_pseudonym(text: str) -> bool:
+    """Whether every piece of `text` has the form of a pseudonym. A State has no other sign of redaction."""
+    return all(re.fullmatch(rf"{_PREFIX}\d+", piece) for piece in _PIECE.findall(text))
+
+
 def with_codes(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[str, str]:
     """`codes`, with new pseudonyms for those of `pieces` that have none, in the order of all pieces.
 

@@ -4,6 +4,8 @@ import enum
 from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple, TypeAlias
 
+import msgspec
+
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 
@@ -62,7 +64,8 @@ class ReadKind(NamedTuple):
     `kind.versions` are those that were checked against the types of its project. Others are read, too.
     `narrow_status` leaves out of a status what `kept` cannot tell from the rest. `if_managed` names a
     counter in the status that changes with every Pod. It is kept only if the spec has `managedBy`, since
-    the Pods may then be in another cluster.
+    the Pods may then be in another cluster. `derive` gets the name and the JSON of an object. It returns
+    kept fields that it computes from fields which must not be kept.
     """
 
     kind: Kind
@@ -70,6 +73,7 @@ class ReadKind(NamedTuple):
     annotations: tuple[str, ...] = ()
     narrow_status: Callable[[dict[str, Any]], dict[str, Any]] | None = None
     if_managed: str = ""
+    derive: Callable[[str, bytes | msgspec.Raw], dict[str, Any]] | None = None
 
     @property
     def name(self) -> str:

@@ -90,6 +90,8 @@ def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
             left_out = declared.if_managed if name == "status" and not is_managed else ""
             if (kept := pick(id(declared), name, bytes(part), left_out)) is not None:
                 manifest[name] = kept
+    if declared.derive is not None:
+        manifest = declared.derive(metadata.name, text) | manifest  # a dump has derived them already
     return Picked(key, metadata.uid, owner_among(metadata.owner_references), bounded(manifest))
 
 

@@ -6,6 +6,7 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.operators import WATCHED, watched_namespaces
 from ganger.live.jobs.reader import (
     JobChild,
     JobFacts,
@@ -49,6 +50,7 @@ class DeploymentReader(ReplicaSetReader):
     declared = ReadKind(
         Kind(name="Deployment", group="apps", versions=("v1",), plural="deployments", short=("deploy",)),
         fields(
+            names=WATCHED,
             spec=fields(
                 "replicas paused",
                 template=Value.POD_TEMPLATE,
@@ -56,6 +58,7 @@ class DeploymentReader(ReplicaSetReader):
             ),
             status=fields("replicas", conditions=CONDITIONS),
         ),
+        derive=watched_namespaces,
     )
     controller = "deployment-controller"
     can_be_queued = False

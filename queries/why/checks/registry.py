@@ -20,6 +20,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "operator_status",
         "reports_fault",
         "warns",
+        "no_operator",
         "pods_not_made",
         "no_pods",
     ),

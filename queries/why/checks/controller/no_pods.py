@@ -6,7 +6,7 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.failing_operator import with_failing_operator
+from ganger.queries.why.checks.controller.operators import has_no_status, is_operator_down, with_operator
 from ganger.queries.why.checks.controller.parts import is_general, look_at
 
 
@@ -23,24 +23,22 @@ class NoPodsCheck(Check):
         return case.forked_at is None and is_empty and is_general(job.parts[0])
 
     def run(self, case: Case) -> Iterator[Finding]:
-        return (with_failing_operator(case, each) for each in self._found(case))
-
-    def _found(self, case: Case) -> Iterator[Finding]:
         top = case.job.parts[0]
         if top.declared is None or top.manifest is None or top.facts is None or top.facts.has_ended:
             return
         has_made = bool(case.job.pods) or len(case.job.parts) > 1
-        if "status" not in top.manifest and not has_made and not top.facts.suspended:
+        if has_no_status(top) and not has_made and not top.facts.suspended:
             controller, place = READER_OF[top.declared.name].controller, top.ref.namespace
-            yield Finding(
+            found = Finding(
                 code="controller.noStatus",
                 status=Effect.BLOCKS,
                 summary=("no controller has handled it",),
                 clauses=((top.ref, " has no status and no Pod"),),
                 remedies=(look_at(top, f"check that {controller} runs, and watches namespace {place}"),),
             )
+            yield with_operator(case, found)
             return
-        yield Finding(
+        found = Finding(
             code="controller.noPods",
             status=Effect.UNKNOWN,
             summary=("all its Pods have ended" if case.job.pods else "it has no Pod",),
@@ -53,6 +51,7 @@ class NoPodsCheck(Check):
             not_judged=(top.ref.kind,),
             remedies=(look_at(top, "read its status"),),
         )
+        yield with_operator(case, found) if is_operator_down(case) else found
 
 
 CHECK = NoPodsCheck()

@@ -14,7 +14,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.failing_operator import with_failing_operator
+from ganger.queries.why.checks.controller.operators import is_unhandled, with_operator
 from ganger.queries.why.checks.controller.parts import (
     failed_probe,
     going_parts,
@@ -82,7 +82,7 @@ class PodsNotMadeCheck(Check):
                 remedies=(heed,),
             )
             return
-        why: list[Phrase] = [(delay or _unexplained(case, READER_OF[top.declared.name].makes_first),)]
+        why: list[Phrase] = [(delay,)] if delay else _signs(case, READER_OF[top.declared.name].makes_first)
         if delay is not None and (probe := failed_probe(case)):
             why.append(probe[0])
             said = probe[1]
@@ -94,13 +94,21 @@ class PodsNotMadeCheck(Check):
             said=said,
             remedies=(look,) if delay is None else (),
         )
-        yield with_failing_operator(case, found) if delay is None else found
+        if delay is None:
+            found = with_operator(case, found)
+        if len(found.clauses) == 1:
+            found = replace(found, clauses=(*found.clauses, ("ganger finds no cause in what it has read",)))
+        yield found
 
 
-def _unexplained(case: Case, group: str) -> str:
+def _signs(case: Case, group: str) -> list[Phrase]:
+    """What shows how far the controller has come. It creates a `group` before the Pods."""
+    top = case.job.parts[0]
+    if is_unhandled(case):
+        return [(top.ref, " has no status, so no controller seems to have handled it")]
     if group and not case.job.groups and not case.job.pods:
-        return f"it creates Pods only for a {group}, and the job has none, or that was not read"
-    return "ganger finds no cause in what it has read"
+        return [(f"it creates Pods only for a {group}, and the job has none, or that was not read",)]
+    return []
 
 
 def _delays(case: Case) -> Iterator[str]:
