@@ -1,0 +1,1 @@
+"""What a user can do about a cause, where no test on a copy of the cluster can show it."""

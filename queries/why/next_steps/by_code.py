@@ -1,0 +1,96 @@
+"""The next step for a cause that got no remedy from its check or from the search.
+
+A step here must be true for every finding with its code. It changes nothing by a command.
+"""
+
+from collections.abc import Mapping
+from typing import Final
+
+from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.controller.operators import KUEUE, logs_of, operator_of, operator_pod
+from ganger.queries.why.checks.controller.parts import failed_probe, look_at
+
+_MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
+_OF_KUEUE: Final = "if that lasts, check that Kueue runs, and read its log"
+_VICTIMS: Final = "if the preempted Pods do not end, check their nodes and their finalizers"
+
+STEPS: Final[Mapping[str, str]] = {
+    "controller.deleted": "submit the job again, if it is still needed",
+    "controller.notReady": "find out why its Pods are not ready: check their readiness probes and their logs",
+    "controller.notResumed": _OF_KUEUE,
+    "queue.admissionCheck": "check that the controller of the AdmissionCheck runs, and read its log",
+    "queue.finished": "submit the job again, if it is still needed",
+    "queue.hasQuota": _OF_KUEUE,
+    "queue.noFlavor": "give the Pods a selector and tolerations that suit a flavor, or use another queue",
+    "queue.noReclaim": "add nodes, or ask for a larger quota for its Queue",
+    "queue.overLimit": "ask for a higher limit, or make the job smaller",
+    "queue.preempts": _VICTIMS,
+    "queue.quotaExceeded": "ask for more quota, make the job smaller, or use another queue",
+    "queue.topology": "add nodes to one topology domain, or require a wider domain",
+    "scheduling.affinity": "add nodes that meet its selector and its affinity, or loosen these rules",
+    "scheduling.cordons": "find out why the nodes are cordoned, or add nodes",
+    "scheduling.error": "remove the cause that the error names",
+    "scheduling.gates": "check the controller that is to remove the scheduling gates",
+    "scheduling.heldForAnother": _MORE_ROOM,
+    "scheduling.members": "submit the job again with members that agree in that field",
+    "scheduling.minimum": "create the missing members, or lower the minimum",
+    "scheduling.missingClaim": "create the ResourceClaim or its template, or correct it",
+    "scheduling.missingGroup": "create the missing group, or correct its name",
+    "scheduling.nodeComing": "if the node does not become ready, read the log of the autoscaler",
+    "scheduling.nodesChosen": "if that lasts, check that the provisioner or the driver runs",
+    "scheduling.plugin": "change what the plugin objects to, or the scheduler's configuration",
+    "scheduling.ports": "use another host port or none, or add nodes",
+    "scheduling.preemption": _VICTIMS,
+    "scheduling.resourceClaims": "add devices that match its claims, or claim other devices",
+    "scheduling.resources": _MORE_ROOM,
+    "scheduling.room": "change the job or the nodes, so that all its Pods fit",
+    "scheduling.taints": "find out why the nodes are tainted, or add nodes without that taint",
+    "scheduling.topology": "add nodes where the topology constraint needs them, or loosen the constraint",
+    "scheduling.volumes": "give its Pods claims whose volumes they can use on a node with free capacity",
+}
+
+_OF_STAGES: Final[Mapping[Stage, str]] = {
+    Stage.CONTROLLER: "read its status, and the log of its controller",
+    Stage.QUEUE: "read the status of its queue, and the log of the queue's controller",
+    Stage.CREATION: "read its Events, and remove what makes the API server refuse its Pods",
+    Stage.SCHEDULING: "check that its scheduler runs, and read the scheduler's log",
+    Stage.BINDING: "read the Events of its Pods, and the log of its scheduler",
+    Stage.STARTUP: "read the Events of its Pods, and the log of the kubelet on their nodes",
+}
+
+
+def step_for(case: Case, finding: Finding) -> Remedy:
+    """The step of the code, or else where to look at that stage."""
+    if finding.stage is Stage.CONTROLLER and (probe := failed_probe(case)) and probe[1] == finding.said:
+        pod = next(each for each in probe[0] if isinstance(each, Ref))
+        phrase = ("if the readiness probe of ", pod, " goes on failing, correct the probe or the image")
+        return Remedy(kind="fixProbe", phrase=phrase, commands=(logs_of(pod),))
+    when = "if that lasts, " if finding.status is Effect.WAITS else ""
+    text = STEPS.get(finding.code)
+    if (program := _pod_with_log(case, finding)) is not None:
+        return Remedy(
+            kind="checkController", phrase=(f"{when}read the log of ", program), commands=(logs_of(program),)
+        )
+    if text is not None:
+        return Remedy(kind="nextStep", phrase=(text,))
+    return Remedy(
+        kind="nextStep", phrase=(when, _OF_STAGES[finding.stage]), commands=_describing(case, finding)
+    )
+
+
+def _pod_with_log(case: Case, finding: Finding) -> Ref | None:
+    if finding.code in STEPS:
+        return operator_pod(case, KUEUE) if STEPS[finding.code] == _OF_KUEUE else None
+    if finding.stage is Stage.CONTROLLER and case.job.parts:
+        return operator_pod(case, operator_of(case.job.parts[0]))
+    return None
+
+
+def _describing(case: Case, finding: Finding) -> tuple[str, ...]:
+    if finding.stage in (Stage.CONTROLLER, Stage.CREATION) and case.job.parts:
+        return look_at(case.job.parts[0]).commands
+    own = {pod.subject for pod in case.job.pods}
+    return tuple(kubectl_on("describe", each) for each in finding.objects[:1] if each.subject in own)

@@ -1,0 +1,98 @@
+"""Next steps for PersistentVolumeClaims that get no volume. No provisioner runs on a copy, so none is tested.
+
+A claim without `storageClassName` can get a class later, and gets the default class when there is one. Any
+other value cannot be changed, not even the empty one.
+"""
+
+from collections.abc import Iterator, Mapping
+from difflib import get_close_matches
+from typing import Any
+
+from ganger.domain.findings.commands import kubectl_on, kubectl_set
+from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind
+from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS, is_default_class
+from ganger.domain.kube.wording import named
+from ganger.domain.volumes.facts import VolumeClaimFacts
+from ganger.domain.volumes.matching import available_volumes
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods
+
+
+def steps_for_claims(case: Case) -> list[Remedy]:
+    """The steps for the first claim that needs any. The claims of one job mostly have the same fault."""
+    pods = (pod for each in unplaced_pods(case) for pod in each.pods)
+    keys = (key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key))
+    claims = filter(None, map(case.state.volumes.claims.get, keys))
+    return next(filter(None, (list(_steps(case, claim)) for claim in claims)), [])
+
+
+def _steps(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
+    objects, ref = case.state.volumes, Ref.of(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
+    of_class, look = objects.class_of(claim), kubectl_on("describe", ref)
+    if claim.deleting:
+        yield _step("use another claim, or create ", ref, " again when it is gone", command=look)
+    elif claim.phase == "Lost" or (claim.volume and objects.volume_of(claim) is None):
+        yield _step(f"create the PersistentVolume {claim.volume} for ", ref, ", or use another claim")
+    elif claim.is_bound:
+        return
+    elif claim.volume:
+        yield _step(
+            "make the volume that ", ref, " names available to it, or use another claim", command=look
+        )
+    elif available_volumes(objects, claim.request):
+        return
+    elif of_class is None:
+        yield from _without_class(case, claim, ref)
+    elif not of_class.provisions:
+        yield _new_volume(claim, ref)
+    elif not of_class.waits_for_consumer:
+        yield _step(f"check that {of_class.provisioner} runs, and read the Events of ", ref, command=look)
+
+
+def _without_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
+    classes = case.state.volumes.classes
+    usable = sorted(name for name, each in classes.items() if each.provisions)
+    if wanted := claim.request.storage_class:
+        others = named(get_close_matches(wanted, classes, 1) or usable)
+        instead = (", or create ", ref, f" again with a class that exists ({others})") if others else ()
+        yield _step(f"create StorageClass {wanted}", *instead)
+        return
+    manifest = _manifest(case, PERSISTENT_VOLUME_CLAIM, claim.key)
+    annotations = manifest["metadata"].get("annotations") or {}
+    if (manifest.get("spec") or {}).get("storageClassName") == "" or CLASS_ANNOTATION in annotations:
+        yield _step("create ", ref, ' again with a StorageClass: the name "" turns off the default class')
+    elif usable:
+        yield from _giving_class(case, ref, usable)
+    else:
+        yield _step("install a provisioner of volumes, and make its StorageClass the default")
+    yield _new_volume(claim, ref)
+
+
+def _giving_class(case: Case, ref: Ref, usable: list[str]) -> Iterator[Remedy]:
+    every = case.state.volumes.classes
+    defaults = [name for name in every if is_default_class(_manifest(case, STORAGE_CLASS, name))]
+    name = next((each for each in usable if each in defaults), usable[0])
+    which = f"StorageClass {name}" if len(usable) == 1 else f"a StorageClass such as {name}"
+    yield _step(f"set {which} in ", ref, command=kubectl_set(ref, ("spec", "storageClassName"), name))
+    if not defaults:
+        mark = f"{DEFAULT_CLASS_ANNOTATIONS[0]}=true"
+        command = kubectl_on("annotate", Ref(STORAGE_CLASS.name, "", name), mark, "--overwrite")
+        yield _step(f"make {which} the default, for all claims that name no class", command=command)
+
+
+def _new_volume(claim: VolumeClaimFacts, ref: Ref) -> Remedy:
+    name = claim.request.storage_class
+    return _step(
+        f"create a PersistentVolume {f'of class {name}' if name else 'without a class'} that matches ", ref
+    )
+
+
+def _manifest(case: Case, kind: Kind, key: str) -> Mapping[str, Any]:
+    position = case.state.other_objects[kind.name][key].manifest
+    return case.manifests_at([position])[position]
+
+
+def _step(*phrase: str | Ref, command: str = "") -> Remedy:
+    return Remedy(kind="fixVolume", phrase=phrase, commands=(command,) if command else ())
