@@ -94,8 +94,11 @@ class CronJobReader(JobReader):
     declared = ReadKind(
         Kind(name="CronJob", group="batch", versions=("v1",), plural="cronjobs", short=("cj",)),
         fields(
-            spec=fields("schedule timeZone suspend", jobTemplate=fields(spec=JOB_SPEC)),
-            status=fields("lastScheduleTime lastSuccessfulTime"),
+            spec=fields(
+                "schedule timeZone suspend concurrencyPolicy startingDeadlineSeconds",
+                jobTemplate=fields(spec=JOB_SPEC),
+            ),
+            status=fields("lastScheduleTime lastSuccessfulTime", active=fields(names="name")),
         ),
     )
     controller = "cronjob-controller"

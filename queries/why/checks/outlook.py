@@ -13,6 +13,7 @@ _NOT_WAITING: Final = frozenset(
             f"controller.{cause}"
             for cause in "childFailed deadlineExceeded deleted failed noJobYet scaledToZero suspended".split()
         ),
+        "controller.neverDue",
         "queue.deactivated",
         "queue.finished",
     )

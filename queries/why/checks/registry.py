@@ -13,6 +13,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "ended",
         "suspended",
         "scaled_to_zero",
+        "missed_runs",
         "no_job_yet",
         "managed_elsewhere",
         "not_understood",

@@ -16,6 +16,7 @@ from ganger.live.jobs.reader import Progress
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import ContainerReport, containers_in
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.cron_runs import may_miss_runs
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What blocks Pods at these stages does not count once a gang has its minimum."""
@@ -38,6 +39,8 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     blocking = {finding.stage for finding in findings if finding.is_blocking}
     if not blocking.issubset(_OF_SOME_PODS):
         return False
+    if not blocking and any(each.code == "controller.scheduleUnknown" for each in findings):
+        return None
     if facts is not None and case.forked_at is None:
         if facts.says(*_NOT_BEGUN):
             return False
@@ -127,7 +130,7 @@ def _has_minimum(case: Case, group: Group, good: set[str]) -> bool:
 def plainly_runs(case: Case) -> bool:
     """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
     job, state = case.job, case.state
-    if not job.pods or job.missing:
+    if not job.pods or job.missing or may_miss_runs(case):
         return False
     for pod in job.pods:
         if pod.phase != "Succeeded" and not (runs(case, pod) and pod.node in state.node_records):

@@ -7,6 +7,7 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.cron_runs import cron_runs
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import top_facts
 
@@ -22,6 +23,9 @@ class NoJobYetCheck(Check):
         top, facts = case.job.parts[0], top_facts(case)
         if top.manifest is None or facts is None or facts.suspended or not case.job.missing:
             return
+        runs = case.once(cron_runs)
+        if not (isinstance(runs, str) or runs.are_on_time):
+            return  # the check `missed_runs` says why no Job comes
         last = (top.manifest.get("status") or {}).get("lastScheduleTime")
         clauses: list[Phrase] = [
             (f"it creates one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)

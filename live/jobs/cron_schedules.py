@@ -1,0 +1,125 @@
+"""When the runs of a CronJob are due.
+
+Source: the CronJob controller's mostRecentScheduleTime, and robfig/cron 3.0.1, which parses its schedules.
+"""
+
+import re
+from collections.abc import Mapping
+from datetime import UTC, datetime, tzinfo
+from typing import Any, Final, NamedTuple
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from cronsim import CronSim, CronSimError
+
+from ganger.domain.kube.durations import nanoseconds_in
+from ganger.domain.kube.times import SECOND
+from ganger.live.jobs.manifests import Section, sections_of
+
+_PATIENCE_US: Final = 60 * SECOND
+"""A controller needs a moment, and the lists of one dump are not of the same second."""
+_LARGEST_OFFSET_US: Final = 14 * 3600 * SECOND
+_WITH_ZONE: Final = re.compile(r"(?:CRON_)?TZ=(\S*) +(.*)")
+_NAMED: Final = {
+    "@yearly": "0 0 1 1 *",
+    "@annually": "0 0 1 1 *",
+    "@monthly": "0 0 1 * *",
+    "@weekly": "0 0 * * 0",
+    "@daily": "0 0 * * *",
+    "@midnight": "0 0 * * *",
+    "@hourly": "0 * * * *",
+}
+
+
+class CronRuns(NamedTuple):
+    """The runs of a CronJob. Times are in microseconds.
+
+    `missed` is the first run that is overdue, and `misses_more` is whether the run after it is overdue too.
+    `coming` is the next run from now on, and None if the schedule matches no date. `deadline` is
+    `startingDeadlineSeconds`, and `active` names the Jobs that the controller counts as unfinished.
+    """
+
+    missed: int | None
+    misses_more: bool
+    coming: int | None
+    deadline: int | None
+    active: tuple[str, ...]
+
+    @property
+    def are_on_time(self) -> bool:
+        return self.missed is None and self.coming is not None and self.deadline != 0
+
+
+def runs_of(cron_job: Mapping[str, Any], now: int) -> CronRuns:
+    """Raises ValueError, with field and rule, if a field is not understood."""
+    _, spec, status = sections_of(cron_job)
+    last, created = (
+        status.time("lastScheduleTime"),
+        Section(cron_job).at("metadata").time("creationTimestamp"),
+    )
+    slack = 0 if last is None else _slack_after(spec, last)
+    first = next_run(spec, (last or created or now) + slack)
+    second = None if first is None else next_run(spec, first)
+    overdue = now - _PATIENCE_US - slack
+    return CronRuns(
+        missed=first if first is not None and first <= overdue else None,
+        misses_more=second is not None and second <= overdue,
+        coming=next_run(spec, now),
+        deadline=spec.number("startingDeadlineSeconds", None),
+        active=tuple(each.text("name") for each in status.each("active")),
+    )
+
+
+def _slack_after(spec: Section, last: int) -> int:
+    """By how much the computed times may be wrong, if the `last` run was not at such a time.
+
+    Then the schedule was changed, or it has no time zone and the controller's clock is not in UTC.
+    """
+    first = next_run(spec, last - SECOND)
+    if first is None or first == last or "@every" in spec.text("schedule"):
+        return 0
+    return min((next_run(spec, first) or first) - last, _LARGEST_OFFSET_US)
+
+
+def next_run(spec: Section, after: int) -> int | None:
+    """The first time of the schedule after `after`; None if there is none. Raises as `runs_of`."""
+    schedule, zone = _schedule_and_zone(spec)
+    if schedule.startswith("@every ") and (nanos := nanoseconds_in(schedule[len("@every ") :])) is not None:
+        return (after // SECOND + max(nanos // 10**9, 1)) * SECOND
+    try:
+        found = _next_match(_NAMED.get(schedule, schedule), datetime.fromtimestamp(after // SECOND, zone))
+    except (CronSimError, OverflowError, ValueError):
+        raise spec.invalid("schedule", "must be a cron schedule with five fields") from None
+    return None if found is None else int(found.timestamp()) * SECOND
+
+
+def _schedule_and_zone(spec: Section) -> tuple[str, tzinfo]:
+    schedule, name, field = spec.text("schedule"), spec.text("timeZone"), "timeZone"
+    if not schedule:
+        raise ValueError("spec.schedule: Required value")
+    if found := _WITH_ZONE.fullmatch(schedule):
+        schedule, name, field = found[2], found[1], "schedule"
+    try:
+        return schedule, ZoneInfo(name) if name else UTC
+    except (OSError, ValueError, ZoneInfoNotFoundError):
+        raise spec.invalid(field, "this machine does not know the time zone") from None
+
+
+def _next_match(schedule: str, after: datetime) -> datetime | None:
+    """cronsim follows Debian's cron, so the schedule is rewritten where Kubernetes differs from that."""
+    minute, hour, day, month, weekday = schedule.replace("?", "*").split()
+    # `1/2` ends on Saturday, and not on a second Sunday with the number 7.
+    weekday = re.sub(r"(?<![\w-])(\w+)/", r"\1-6/", weekday)
+    weekday = re.sub(r"(?i)\b(?:6|sat)-6/\d+", "6", weekday)
+    # The field for seconds turns off Debian's rule to make up for a run in an hour that the clock skips.
+    fields = f"0 {minute} {hour} {_days(day, '1-31')}"
+    CronSim(f"{fields} * {weekday}", after)
+    CronSim(f"* * * {month} *", after)
+    try:
+        return next(CronSim(f"{fields} {month} {_days(weekday, '0-6')}", after), None)
+    except CronSimError:
+        return None  # each field is valid, as tried above, so no month has that day
+
+
+def _days(field: str, every: str) -> str:
+    """Either field of days may match, unless one is a star. For Kubernetes, `*/2` is no star."""
+    return "*" if {"*", "*/1"}.intersection(field.split(",")) else field.replace("*", every)

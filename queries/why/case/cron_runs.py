@@ -1,0 +1,44 @@
+"""The runs of the CronJob that was asked about."""
+
+from typing import TYPE_CHECKING
+
+from ganger.live.jobs.readers.batch import CronJobReader
+from ganger.queries.past.gaps import gaps_between
+from ganger.queries.why.case.case import Case
+from ganger.store.recorder_pages import recorded_until
+
+if TYPE_CHECKING:
+    from ganger.live.jobs.cron_schedules import CronRuns
+
+
+def is_cron_job(case: Case) -> bool:
+    """Whether the question is about a CronJob that was understood, and not about the gang of its Job."""
+    top = case.job.parts[0] if case.job.parts else None
+    return (
+        top is not None and top.declared is CronJobReader.declared and bool(top.facts) and top.ref == case.ref
+    )
+
+
+def cron_runs(case: Case) -> "CronRuns | str":
+    """Its runs, or why its schedule is not understood. No run counts as missed while nothing is recorded."""
+    from ganger.live.jobs.cron_schedules import runs_of
+
+    manifest = case.job.parts[0].manifest or {}
+    try:
+        runs = runs_of(manifest, case.now)
+        return runs if runs.missed is None else runs_of(manifest, _known_until(case))
+    except ValueError as error:
+        return str(error)
+
+
+def may_miss_runs(case: Case) -> bool:
+    return is_cron_job(case) and (isinstance(runs := case.once(cron_runs), str) or not runs.are_on_time)
+
+
+def _known_until(case: Case) -> int:
+    """The last moment at which the log would have had a new run."""
+    log, resource = case.cluster.log, CronJobReader.declared.kind.resource
+    recorded = recorded_until(log.store, log.stream) if log.may_have_recorder else None
+    gaps = (each.gap for each in gaps_between(log, case.now, case.now))
+    unwatched = (gap.since for gap in gaps if resource in gap.kinds)
+    return min(case.now, max(recorded or 0, case.state.at), *unwatched)

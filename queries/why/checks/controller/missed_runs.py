@@ -1,0 +1,161 @@
+"""A CronJob does not create the Jobs that its schedule asks for.
+
+The causes come in the order in which the controller tests them. Source: syncCronJob. It writes no warning
+for a deadline that is too short or for `Forbid`, so these causes are computed from the schedule.
+"""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl_on, kubectl_set
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.times import rfc3339
+from ganger.live.jobs.reader import JobPart
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.cron_runs import cron_runs, is_cron_job
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.controller.operators import with_operator
+from ganger.queries.why.checks.controller.parts import going_parts, look_at, metadata_of, setting
+
+if TYPE_CHECKING:
+    from ganger.live.jobs.cron_schedules import CronRuns
+
+_DEADLINE: Final = "startingDeadlineSeconds"
+_OF_A_RUN: Final = ("FailedCreate", "FailedDelete", "FailedGet")
+_OF_THE_SPEC: Final = ("UnknownTimeZone", "UnparseableSchedule")
+"""After these warnings the controller does not try again, so they can be older than the missed run."""
+
+
+class MissedRunsCheck(Check):
+    codes = (
+        "controller.missedRuns",
+        "controller.neverDue",
+        "controller.scheduleUnknown",
+        "controller.suspended",
+    )
+
+    def applies(self, case: Case) -> bool:
+        return is_cron_job(case) and "deletionTimestamp" not in metadata_of(case.job.parts[0])
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        top, runs = case.job.parts[0], case.once(cron_runs)
+        assert top.facts is not None
+        is_busy = bool(case.job.bound) or any(part is not top for part, _ in going_parts(case))
+        if top.facts.suspended and not is_busy:
+            return  # the check `suspended` says so
+        if isinstance(runs, str):
+            if not is_busy:
+                yield _unknown(case, top, runs)
+        elif runs.coming is None:
+            if not is_busy:
+                yield _never_due(top)
+        elif runs.missed is not None and case.forked_at is None:  # no controller runs on a copy
+            yield _missed(case, top, runs, runs.missed)
+        elif runs.deadline == 0 and not is_busy:
+            yield _always_late(top, "it will miss every run")
+
+
+def _missed(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
+    assert top.manifest is not None
+    assert top.facts is not None
+    summary = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
+    if path := top.facts.suspended:
+        resume = setting("resume", ("resume ", top.ref), top, path, old=True, new=False)
+        found = _finding(summary, ("spec.suspend is true in ", top.ref), replace(resume, edits=()))
+        return replace(found, code="controller.suspended")
+    if runs.deadline == 0:
+        return _always_late(top, summary)
+    if runs.active and top.manifest["spec"].get("concurrencyPolicy") == "Forbid":
+        return _behind_job(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
+    for said in case.said(top.uid):
+        if said.reason in _OF_THE_SPEC or (said.reason in _OF_A_RUN and said.last >= due):
+            return _warned(top, summary, said)
+    return _unexplained(case, top, runs, summary)
+
+
+def _finding(summary: str, clause: Phrase, *remedies: Remedy) -> Finding:
+    return Finding(
+        code="controller.missedRuns",
+        status=Effect.BLOCKS,
+        summary=(summary,),
+        clauses=(clause,),
+        remedies=remedies,
+    )
+
+
+def _always_late(top: JobPart, summary: str) -> Finding:
+    return _finding(summary, (f"{_DEADLINE} is 0, so every run is too late to start",), _no_deadline(top))
+
+
+def _no_deadline(top: JobPart) -> Remedy:
+    return Remedy(
+        kind="changeSchedule",
+        phrase=(f"remove {_DEADLINE} from ", top.ref, "; a missed run then starts at once"),
+        subjects=(top.ref.subject,),
+        commands=(kubectl_set(top.ref, ("spec", _DEADLINE), None, group="batch"),),
+    )
+
+
+def _behind_job(top: JobPart, summary: str, job: Ref) -> Finding:
+    found = _finding(
+        summary,
+        ("its concurrencyPolicy is Forbid, and ", job, " has not ended"),
+        Remedy(
+            kind="checkJob",
+            phrase=("find out why ", job, " takes so long; the runs go on when it ends"),
+            commands=(kubectl_on("describe", job, group="batch"),),
+        ),
+        Remedy(
+            kind="changeTemplate", phrase=("if runs may overlap, set concurrencyPolicy: Allow in ", top.ref)
+        ),
+    )
+    later = tuple(stage for stage in Stage if stage is not Stage.CONTROLLER)
+    return replace(found, status=Effect.WAITS, results_from=later)
+
+
+def _warned(top: JobPart, summary: str, said: Quoted) -> Finding:
+    heed = replace(look_at(top, "remove the cause that the warning names"), kind="readWarning")
+    found = _finding(summary, ("its controller cannot create a Job, and has warned of that",), heed)
+    return replace(found, said=said, results_from=(Stage.CREATION,))
+
+
+def _unexplained(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Finding:
+    assert top.manifest is not None
+    spec = top.manifest["spec"]
+    zone = "" if "TZ=" in spec["schedule"] else f" in {spec.get('timeZone') or 'UTC'}"
+    clauses: list[Phrase] = [
+        (f"a Job was due by the schedule {spec['schedule']!r}{zone}, and none was created",)
+    ]
+    if zone and not spec.get("timeZone"):
+        clauses.append(("it has no timeZone, so ganger assumes that kube-controller-manager uses UTC",))
+    found = _finding(summary, (), look_at(top, "check that kube-controller-manager runs, and read its log"))
+    if runs.deadline is not None:
+        clauses.insert(1, (f"{_DEADLINE} is {runs.deadline}, so a run that is later than that is skipped",))
+        may_recover = not runs.misses_more or spec.get("concurrencyPolicy") == "Forbid"
+        status = Effect.WAITS if may_recover else Effect.BLOCKS
+        found = replace(found, status=status, remedies=(_no_deadline(top), *found.remedies))
+    elif "concurrencyPolicy" not in spec:  # an API server always sets it, but older records did not keep it
+        clauses.append((f"its concurrencyPolicy and {_DEADLINE} were not read",))
+        found = replace(found, is_used_by_others=None)
+    return with_operator(case, replace(found, clauses=tuple(clauses)))
+
+
+def _never_due(top: JobPart) -> Finding:
+    assert top.manifest is not None
+    clause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
+    change = Remedy(kind="changeSchedule", phrase=("correct the schedule of ", top.ref))
+    return replace(_finding("no run is ever due", clause, change), code="controller.neverDue")
+
+
+def _unknown(case: Case, top: JobPart, problem: str) -> Finding:
+    if said := next((each for each in case.said(top.uid) if each.reason in _OF_THE_SPEC), None):
+        return _warned(top, "it will miss every run", said)
+    look = look_at(top, "compare the time of its last run with its schedule")
+    found = _finding("ganger cannot tell whether it misses runs", (problem,), look)
+    return replace(found, code="controller.scheduleUnknown", status=Effect.UNKNOWN, not_judged=("schedule",))
+
+
+CHECK = MissedRunsCheck()

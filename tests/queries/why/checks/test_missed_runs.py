@@ -1,0 +1,85 @@
+"""A CronJob that misses its runs has not started."""
+
+import pytest
+
+from ganger.domain.kube.times import SECOND
+from ganger.queries.overview import unstarted_jobs
+from ganger.queries.why.question import why_job
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
+from support.questions.asking import answer, case_of, codes
+from support.questions.creating import CREATED, thing
+
+ASKED = "CronJob/team/train"
+
+
+def after_a_run(now, *, goes_on=False, **spec):
+    """A CronJob whose last Job is of midnight, in a cluster that is listed at `now`."""
+    status = {"active": [{"name": "train-1"}]} if goes_on else {"lastSuccessfulTime": CREATED}
+    spec = {"schedule": "0 * * * *", "concurrencyPolicy": "Allow", **spec}
+    status["lastScheduleTime"] = CREATED
+    cron = made("CronJob", status=status, jobTemplate={"spec": {"template": TEMPLATE}}, **spec)
+    job = batch_job("train-1", by=cron, status={} if goes_on else condition("Complete"))
+    node = NODE | {"metadata": NODE["metadata"] | {"creationTimestamp": f"2026-01-01T{now}Z"}}
+    return [cron, node, job, pod("a", job, "Running" if goes_on else "Succeeded")]
+
+
+@pytest.mark.parametrize(
+    ("now", "spec", "code", "words"),
+    [
+        ("00:30:00", {"startingDeadlineSeconds": 0}, "missedRuns", "will miss every run"),
+        ("01:30:00", {"startingDeadlineSeconds": 0}, "missedRuns", "startingDeadlineSeconds is 0"),
+        ("01:30:00", {"startingDeadlineSeconds": 20}, "missedRuns", "startingDeadlineSeconds is 20"),
+        ("01:30:00", {"concurrencyPolicy": "Forbid", "goes_on": True}, "missedRuns", "train-1 has not ended"),
+        ("02:30:00", {}, "missedRuns", "its runs since 2026-01-01T01:00:00Z"),
+        ("01:30:00", {"concurrencyPolicy": None}, "missedRuns", "were not read"),
+        ("01:30:00", {"schedule": "0 9,10 * * *", "timeZone": "Asia/Tokyo"}, "missedRuns", "T01:00:00Z"),
+        ("01:30:00", {"suspend": True}, "suspended", "spec.suspend"),
+        ("01:30:00", {"suspend": True, "goes_on": True}, "suspended", "spec.suspend"),
+        ("01:30:00", {"schedule": "0 0 30 2 *"}, "neverDue", "matches no date"),
+        ("01:30:00", {"timeZone": "Mars/Olympus"}, "scheduleUnknown", "spec.timeZone"),
+    ],
+)
+def test_the_cause_is_named_and_the_cron_job_is_listed(now, spec, code, words):
+    with case_of(after_a_run(now, **spec), ASKED) as case:
+        told = why_job(case.cluster, case.ref, now=case.now)
+        listed = unstarted_jobs(case.cluster, case.state, case.now, None)
+    assert told.started is (None if code == "scheduleUnknown" else False)
+    assert [each.code for each in listed] == [told.findings[0].code] == [f"controller.{code}"]
+    assert words in f"{told.findings[0].summary} {told.findings[0].text}"
+    assert told.would_help
+
+
+@pytest.mark.parametrize(
+    ("now", "spec"),
+    [
+        pytest.param("00:59:00", {"startingDeadlineSeconds": 1}, id="between runs"),
+        pytest.param("01:00:20", {}, id="just due"),
+        pytest.param("00:30:00", {"concurrencyPolicy": "Forbid", "goes_on": True}, id="its Job runs"),
+        pytest.param("23:00:00", {"schedule": "0 9 * * *"}, id="the controller is not in UTC"),
+    ],
+)
+def test_a_cron_job_on_time_has_started(now, spec):
+    assert answer(after_a_run(now, **spec), ASKED).started
+
+
+def test_no_run_is_missed_after_the_log_ends():
+    with case_of(after_a_run("00:30:00"), ASKED) as case:
+        assert why_job(case.cluster, case.ref, now=case.now + 86_400 * SECOND).started
+
+
+@pytest.mark.parametrize(("at", "is_cause"), [("01:00:00", True), ("00:00:00", False)])
+def test_a_refused_job_is_the_cause_if_it_was_for_the_missed_run(at, is_cause):
+    objects = after_a_run("01:30:00")
+    event = thing(
+        "Event",
+        "refused",
+        type="Warning",
+        reason="FailedCreate",
+        message='Error creating job: jobs.batch "train-2" is forbidden: exceeded quota: q, requested: '
+        "count/jobs.batch=1, used: count/jobs.batch=0, limited: count/jobs.batch=0",
+        involvedObject={"kind": "CronJob", "apiVersion": "batch/v1", **objects[0]["metadata"]},
+        lastTimestamp=f"2026-01-01T{at}Z",
+    )
+    told = answer([*objects, event], ASKED)
+    assert ("controller.missedRuns", "blocks") in codes(told)
+    assert (told.findings[0].said is not None) is is_cause
