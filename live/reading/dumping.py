@@ -52,6 +52,8 @@ def _saved(seen: Observation) -> dict[str, Any]:
         if declared.narrow_status is not None and isinstance(body.get("status"), dict):
             body["status"] = declared.narrow_status(body["status"])
         body = {"metadata": body["metadata"], **only(body, declared.kept, declared.annotations)}
+    if declared is not None and declared.derive is not None:
+        body |= declared.derive(body["metadata"]["name"], as_json(seen.object))
     version = f"{seen.api_group}/{seen.version}".lstrip("/")
     return {"apiVersion": version, "kind": seen.kind, **_without_private(body)}
 

@@ -25,6 +25,7 @@ from ganger.queries.why.answer.status import first_of
 from ganger.queries.why.answer.waiting_advice import with_waiting_advice
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.next_steps.adding import with_next_steps
 from ganger.queries.why.remedies.proving import HelpKeeper, with_remedies
 from ganger.queries.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
@@ -136,7 +137,10 @@ def _shown(
 def _checked(case: Case, budget: _Budget = None) -> Conclusions:
     case = case.for_its_scheduler()
     found = with_remedies(case, findings_of(case), budget)
-    return conclusions_of(case, found._replace(findings=with_waiting_advice(case, found.findings)))
+    findings = with_waiting_advice(case, found.findings)
+    if budget is not None and not found.plugin_error:
+        findings = with_next_steps(case, findings)
+    return conclusions_of(case, found._replace(findings=findings))
 
 
 def _about_job(case: Case, budget: _Budget) -> Conclusions:

@@ -69,7 +69,7 @@ def test_only_the_pods_of_a_batch_job_make_room_for_the_next(kind, never):
 
 @pytest.mark.parametrize(
     ("holder", "waited", "advice"),
-    [("Running", True, "wait"), ("Succeeded", True, "checkController"), ("Succeeded", False, None)],
+    [("Running", True, "wait"), ("Succeeded", True, "checkController"), ("Succeeded", False, "nextStep")],
 )
 def test_waiting_is_advised_while_it_can_end(holder, waited, advice):
     lock = "team/ConfigMap/limits/nightly"
@@ -81,7 +81,7 @@ def test_waiting_is_advised_while_it_can_end(holder, waited, advice):
     if waited:
         job["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z"
     told = answer([node("a", 4), pod("other", 1, "a"), job, other], subject(job), forks=9)
-    assert [each.kind for each in told.would_help] == ([advice] if advice else [])
+    assert [each.kind for each in told.would_help] == [advice]
 
 
 def rollout(replicas, *, new_cpu=4, waiting=1, new_spec=None, **limits):

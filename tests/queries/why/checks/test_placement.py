@@ -145,7 +145,8 @@ def test_what_decides_and_is_not_read_is_named():
     pods["topologyRequest"] = {"podSetSliceRequiredTopology": "example.com/rack", "podSetSliceSize": 3}
     told = answer(found, TRAIN, forks=50)
     assert told.finding.startswith("cannot tell: ")
-    assert (told.not_judged[0], told.agrees, told.proof, told.would_help) == (unread, None, None, ())
+    assert (told.not_judged[0], told.agrees, told.proof) == (unread, None, None)
+    assert [each.kind for each in told.would_help] == ["nextStep"]
 
 
 @pytest.mark.parametrize(
