@@ -20,6 +20,7 @@ from ganger.live.jobs.owners import owner_of
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.checks.awaited.examined import standstills_among
 from ganger.queries.why.remedies.preemptors import has_preempted_it
 
 _OPEN_NODES: Final = frozenset(("addNodes", "repairDevices", "uncordon", "untaint"))
@@ -30,7 +31,10 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     """`remedy` with its `loses` and `gains`; None if it ends a Pod of the job itself, or a protected one.
 
     The job's own preemptor is never stopped. Where it will end by itself, the remedy is to wait for that.
+    No remedy waits for a job that is at a standstill.
     """
+    if remedy.kind == "waitForJobs" and _names_stalled_job(case, remedy):
+        return None
     ended = _ended(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
     stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
@@ -43,6 +47,8 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         return None
     if any(has_preempted_it(case, pods) for pods in by_job.values()):
         if remedy.kind != "delete" or remedy.evicts or any(job.kind in SERVICES for job in by_job):
+            return None
+        if _names_stalled_job(case, remedy):
             return None
         phrase = ("wait for the end of ", *few_of((Ref.of(each),) for each in remedy.subjects))
         return replace(remedy, kind="waitForJobs", phrase=phrase, commands=())
@@ -57,6 +63,10 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     gains = {job.subject for job in waiting if job != own and job not in by_job} - set(remedy.subjects)
     loses = (_loss(job, pods, case.now) for job, pods in sorted(by_job.items()))
     return replace(remedy, loses=tuple(loses), gains=tuple(sorted(gains)))
+
+
+def _names_stalled_job(case: Case, remedy: Remedy) -> bool:
+    return bool(standstills_among(case, [Ref.of(each) for each in remedy.subjects]))
 
 
 def _by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:

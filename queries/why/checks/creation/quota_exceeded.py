@@ -1,7 +1,7 @@
 """A ResourceQuota has too little left for the missing Pods."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Final, NamedTuple
 
@@ -33,6 +33,7 @@ from ganger.live.jobs.ownership import ownership_in
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.policies import RESOURCE_QUOTA
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.awaited.examined import examined
 from ganger.queries.why.checks.creation.quota_usage import QuotaUse, uses_of
 from ganger.queries.why.checks.creation.template_check import (
     CreationCheck,
@@ -195,9 +196,26 @@ def _finding(
     finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
     finding = replace(finding, is_used_by_others=any(each.kind == "waitForJobs" for each in waits))
     if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
-        return finding
+        return _with_users(case, finding, {gap: _shares(gap, uses[gap.quota.name], users) for gap in gaps})
     leaving = ("Pods that are being deleted will free enough",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
+
+
+def _with_users(case: Case, finding: Finding, shares: Mapping[_QuotaGap, Counter[Ref]]) -> Finding:
+    """`finding` with the jobs that keep the quota in vain."""
+
+    def is_enough(ended: Collection[Ref]) -> bool:
+        return all(
+            gap.used - sum(share[job] for job in ended) + gap.needed <= gap.hard
+            for gap, share in shares.items()
+        )
+
+    if not finding.is_used_by_others:
+        return finding
+    users = dict.fromkeys(job for share in shares.values() for job, _ in share.most_common())
+    return examined(
+        case, finding, [job for job in users if job != case.ref and job.kind not in _ENDLESS], is_enough
+    )
 
 
 def _reported(case: Case, refusal: CreationRefusal) -> Finding:

@@ -5,6 +5,7 @@ remedies for Volcano have no edits: they are never called tested.
 """
 
 from abc import abstractmethod
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from typing import ClassVar, Final
@@ -23,7 +24,10 @@ from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import OVERCOMMIT
 from ganger.live.advising.same_cause import causes_in
 from ganger.live.queues.gang_queues import GangQueueReader
+from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, examined
+from ganger.queries.why.checks.awaited.standstill import examines_others
 from ganger.queries.why.checks.check import Check
 
 OVER_LIMIT: Final = "queue.overLimit"
@@ -145,7 +149,7 @@ class GangQueueCheck(Check):
                 if lacking <= sum(amount for each, amount in others if not each.is_abandoned):
                     wait = f"wait until other jobs free {amount_text(over.resource, lacking)} {over.resource}"
                     remedies.insert(0, Remedy(kind="wait", phrase=(wait,)))
-            yield Finding(
+            found = Finding(
                 code=OVER_LIMIT,
                 status=Effect.BLOCKS,
                 summary=(f"{self.reader.system} keeps it waiting",),
@@ -153,6 +157,7 @@ class GangQueueCheck(Check):
                 remedies=tuple(remedies),
                 is_used_by_others=any(each.kind == "wait" for each in remedies),
             )
+            yield _with_users(case, found, others, over.used + over.asked - over.limit)
 
     def _without_abandoned(self, holders: Sequence[tuple[QueuedGang, int]], lacking: int) -> Iterator[Remedy]:
         """Delete as few PodGroups without Pods as free what is `lacking`. These never end by themselves."""
@@ -189,6 +194,22 @@ class GangQueueCheck(Check):
             after=str(after),
             commands=(kubectl_set(queue, path, after, group=self.reader.queue_kind.kind.group),),
         )
+
+
+def _with_users(
+    case: Case, finding: Finding, holders: Sequence[tuple[QueuedGang, int]], lacking: int
+) -> Finding:
+    """`finding` with the jobs that keep the quota in vain."""
+    if not (finding.is_used_by_others and examines_others(case)):
+        return finding
+    used: Counter[Ref] = Counter()
+    for index, (gang, amount) in enumerate(holders):
+        pod = gang.bound[0][0] if gang.bound else next(iter(gang.needed), None)
+        if pod is not None and index < MOST_EXAMINED:  # the owner of a PodGroup may be only a part of a job
+            used[job_of(case.cluster, case.state, case.state.pods[pod])] += amount
+        elif not gang.is_abandoned:
+            used[Ref.of(gang.job)] += amount
+    return examined(case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking)
 
 
 def _holder(gang: QueuedGang, amount: int, resource: str) -> Phrase:

@@ -1,0 +1,249 @@
+"""Whether waiting for another job is in vain: that job has ended, has no owner, or cannot start."""
+
+import shlex
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.commands import kubectl, kubectl_delete
+from ganger.domain.findings.edits import DeleteObject, Edit
+from ganger.domain.findings.finding import Finding, Outlook, Remedy, Stage
+from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, few_of, refs_in
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import number_of
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.reader import is_active
+from ganger.live.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.reporters.kubelet import containers_in
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.kueue.stored import condition_of, has_finished, is_admitted, stored_workload
+from ganger.queries.why.checks.outlook import outlook_of
+from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
+from ganger.queries.why.checks.started import enough_run, runs
+from ganger.worker.object_views import record_of
+
+_JOB_UID: Final = "kueue.x-k8s.io/job-uid"
+_CLEANUP_US: Final = 60 * SECOND
+"""The time that controllers get to clean up after a job."""
+_MOST_CHECKED: Final = 8
+"""For one answer, the checks of all stages run on at most this many other jobs."""
+_CRASHES: Final = ("startup.crashed", "startup.initFailed")
+_MANY_RESTARTS: Final = 6
+"""The default backoffLimit of a Job. Up to here, a job that crashes may recover, or fail and so end."""
+
+
+class Standstill(NamedTuple):
+    """`job` keeps what it has until someone acts, and `clause` says why.
+
+    `deletion` frees what the job has. `inquiry` leads to the job's own remedies, if it can still be repaired.
+    With `has_time_limit`, a timeout ends the standstill some day.
+    """
+
+    job: Ref
+    clause: Phrase
+    deletion: Remedy | None
+    inquiry: Remedy | None = None
+    has_time_limit: bool = False
+
+
+def examines_others(case: Case) -> bool:
+    """Whether the answer looks at other jobs. These are checked at level 0, so that looking ends there."""
+    is_single = case.level > 0 and case.shared is None and case.forked_at is None
+    return is_single and case.state.observed is not None
+
+
+def standstill_of(case: Case, ref: Ref) -> Standstill | None:
+    """Why it is in vain to wait for `ref`; None if that job may end by itself, or if that is not known.
+
+    `ref` is a job, a Pod, a group or a Workload of Kueue. It is examined once for each Case.
+    """
+    return case.once(_Examiner).standstill_of(ref) if examines_others(case) else None
+
+
+def ending(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
+    """The edits that show the end of `jobs` on a copy: their Pods and their Workloads are gone."""
+    edits: list[Edit] = []
+    for other in (replace(case, ref=ref) for ref in jobs if _exists(case, ref)):
+        edits += (DeleteObject(POD.name, pod.key) for pod in other.job.pods)
+        if (workload := _open_workload(other)) is not None:
+            edits.append(DeleteObject(KUEUE_WORKLOAD.name, workload.key))
+    return tuple(edits)
+
+
+def leftovers_of(case: Case) -> Standstill | None:
+    """The Pods or the Workload that the job of `case` still has, although it has ended."""
+    facts = case.job.parts[0].facts if case.job.parts else None
+    end = None if facts is None else facts.succeeded or facts.failed
+    if facts is None or end is None or case.now - end.since < _CLEANUP_US:
+        return None
+    has_ended = (case.ref, f" has {'succeeded' if facts.succeeded else 'failed'}, but ")
+    if pods := list(filter(is_active, case.job.pods)):
+        left = (*_names(pods), f" {number_of(len(pods), 'is', 'are')} left over")
+        return Standstill(case.ref, (*has_ended, *left), _deleting_pods(case, pods))
+    if (workload := _open_workload(case)) is not None and not case.job.bound:
+        return Standstill(case.ref, (*has_ended, workload, " is left over"), _deleting_workload(workload))
+    return None
+
+
+def orphan_of(case: Case) -> Standstill | None:
+    """The Workload of `case`, if Kueue has made it for a job that is gone.
+
+    A Workload that a user has made in advance has no owner either, but it lacks the label with the job's uid.
+    """
+    if (workload := _open_workload(case)) is None or any(map(is_active, case.job.pods)):
+        return None
+    metadata = (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]
+    if not metadata.get("ownerReferences") and _JOB_UID in (metadata.get("labels") or {}):
+        why: Phrase = (" is left over from an earlier job, and has no owner",)
+    elif _is_deleted(case):
+        why = (" is left over: its owner ", case.ref, " does not exist")
+    else:
+        return None
+    return Standstill(case.ref, (workload, *why), _deleting_workload(workload))
+
+
+class _Examiner:
+    def __init__(self, case: Case) -> None:
+        self._case, self._checked = replace(case, level=0), 0
+        self._own = {pod.key for pod in case.job.pods}
+        self._known: dict[Ref, Standstill | None] = {}
+
+    def standstill_of(self, ref: Ref) -> Standstill | None:
+        if ref not in self._known:
+            self._known[ref] = self._examined(replace(self._case, ref=ref))
+        return self._known[ref]
+
+    def _examined(self, other: Case) -> Standstill | None:
+        if other.ref == self._case.ref or not _exists(other, other.ref):
+            return None
+        if not self._own.isdisjoint(pod.key for pod in other.job.pods):
+            return None
+        if found := leftovers_of(other) or orphan_of(other):
+            return found
+        if _does_work(other) or self._checked >= _MOST_CHECKED:
+            return None
+        self._checked += 1
+        cause = _lasting_cause(other.for_its_scheduler())
+        if cause is None or self._case.ref in refs_in([cause.summary]):  # a deadlock has its own finding
+            return None
+        return _cannot_start(other, cause)
+
+
+def _exists(case: Case, ref: Ref) -> bool:
+    return ref.kind not in SCHEDULED_KINDS or record_of(case.state, ref.kind, ref.key) is not None
+
+
+def _is_deleted(case: Case) -> bool:
+    """Only a list by ganger proves that. A user's file can have some jobs of a kind and lack others."""
+    top = case.job.parts[0] if case.job.parts else None
+    if top is None or top.declared is None or top.manifest is not None:
+        return False
+    is_listed = any((top.declared.name, place) in case.state.listed for place in ("", case.ref.namespace))
+    return is_listed and all(case.now - group.created_us >= _CLEANUP_US for group in case.job.groups)
+
+
+def _open_workload(case: Case) -> Ref | None:
+    """The Workload of the job, unless it has finished."""
+    kind = KUEUE_WORKLOAD.kind.name
+    found = case.get(KUEUE_WORKLOAD, case.ref.name) if case.ref.kind == kind else stored_workload(case)
+    if found is None or has_finished(found):
+        return None
+    return Ref(kind, case.ref.namespace, found["metadata"]["name"])
+
+
+def _does_work(case: Case) -> bool:
+    """Whether the job has started, or runs Pods that do not need the other Pods."""
+    return enough_run(case) or (ends_one_by_one(case) and _has_running_pods(case))
+
+
+def _has_running_pods(case: Case) -> bool:
+    return any(runs(case, pod) for pod in case.job.bound)
+
+
+def _lasting_cause(case: Case) -> Finding | None:
+    """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
+    from ganger.queries.why.checks.runner import findings_of
+    from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+
+    findings = findings_of(case)
+    if not findings or outlook_of(case, findings) is not Outlook.STUCK:
+        return None
+    main = findings[0]
+    match main.stage:
+        case Stage.SCHEDULING:
+            is_proved = main.code == "scheduling.deadlock" or any(each.never for each in findings)
+            lasts = is_proved and not any(answer.coming for _, answer in scale_up_answers(case))
+        case Stage.STARTUP if main.code in _CRASHES:
+            statuses = (trouble_of(case.state, pod) or {} for pod in case.job.bound)
+            lasts = any(
+                each.restarts > _MANY_RESTARTS for status in statuses for each in containers_in(status)
+            )
+        case Stage.STARTUP:
+            lasts = any(not runs(case, pod) for pod in case.job.bound)  # a Pod that has failed is replaced
+        case Stage.CREATION:
+            lasts = main.said is not None
+        case _:
+            lasts = main.stage is Stage.QUEUE
+    return main if lasts and main.is_blocking and main.agrees is not False else None
+
+
+def _cannot_start(case: Case, cause: Finding) -> Standstill:
+    ref = case.ref
+    why = Audience.tenant(ref.namespace).text(cause.summary)
+    why += ", even if all other jobs end" if cause.never else ""
+    inquiry = Remedy(
+        kind="repairOtherJob",
+        phrase=("find out why ", ref, " cannot start, and have it corrected"),
+        subjects=(ref.subject,),
+        commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
+    )
+    deletion = None if ref.kind == "CronJob" or _has_running_pods(case) else _deleting_job(case)
+    if limit := _time_limit(case):
+        why += f"; it stays until {limit}"
+    return Standstill(
+        ref, (ref, " cannot start", Private(ref, f": {why}", "")), deletion, inquiry, bool(limit)
+    )
+
+
+def _time_limit(case: Case) -> str:
+    """What removes a job that does not start. Kueue sets PodsReady only under waitForPodsReady."""
+    if is_admitted(case) and condition_of(stored_workload(case) or {}, "PodsReady").get("status") == "False":
+        return "the timeout of Kueue's waitForPodsReady"
+    return "its deadline" if any(part.facts and part.facts.deadline for part in case.job.parts) else ""
+
+
+def _deleting_job(case: Case) -> Remedy | None:
+    """None if the object of the job was not read."""
+    from ganger.queries.why.case.job_edits import deleting
+
+    remedy = deleting([case.job], ending(case, [case.ref]))
+    return remedy if remedy.commands else None
+
+
+def _deleting_pods(case: Case, pods: Sequence[Pod]) -> Remedy | None:
+    """The job keeps its status and logs, unless a part such as a RayCluster would replace the Pods."""
+    if not all(part.facts and part.facts.has_ended for part in case.job.parts) or _open_workload(case):
+        return _deleting_job(case)
+    return Remedy(
+        kind="delete",
+        phrase=("delete ", *_names(pods)),
+        edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
+        subjects=(case.ref.subject,),
+        commands=(kubectl("delete", "pod", *(pod.name for pod in pods), namespace=case.ref.namespace),),
+    )
+
+
+def _deleting_workload(workload: Ref) -> Remedy:
+    return Remedy(
+        kind="deleteObject",
+        phrase=("delete ", workload),
+        edits=(DeleteObject(KUEUE_WORKLOAD.name, workload.key),),
+        subjects=(workload.subject,),
+        commands=(kubectl_delete(workload, group=KUEUE_GROUP),),
+    )
+
+
+def _names(pods: Iterable[Pod]) -> Phrase:
+    return few_of((Ref.of(pod.subject),) for pod in pods)

@@ -1,0 +1,90 @@
+"""A worker has not started, and its master, launcher or head, or its whole job, has already ended."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from msgspec import structs
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.kinds import POD
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.reader import JobFacts, is_active
+from ganger.queries.lookup.jobs import job_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.awaited.standstill import leftovers_of
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.started import enough_run, runs
+
+_LEADERS: Final = ("chief", "driver", "head", "launcher", "leader", "master", "mpimaster")
+
+
+class EndedLeader(Check):
+    codes = ("startup.leaderEnded", "startup.podsLeftOver")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if case.forked_at is not None or not (active := list(filter(is_active, case.job.pods))):
+            return
+        whole = case
+        if case.ref.kind == POD.name and case.state.read_objects and not runs(case, active[0]):
+            whole = replace(case, ref=job_of(case.cluster, case.state, active[0]))
+        if (facts := whole.job.parts[0].facts if whole.job.parts else None) is None:
+            return
+        if whole is case and facts.has_ended:
+            if facts.succeeded and (left := leftovers_of(case)):
+                yield Finding(
+                    code=self.codes[1],
+                    status=Effect.CLEARED,
+                    topic=Topic.NOTE,
+                    summary=("not all its Pods have ended",),
+                    clauses=(left.clause,),
+                )
+            return
+        leader = _ended_leader(whole, facts)
+        if (leader or facts.has_ended) and not (
+            case.once(enough_run) or all(runs(case, pod) for pod in active)
+        ):
+            yield self._finding(whole, facts, leader)
+
+    def _finding(self, whole: Case, facts: JobFacts, leader: tuple[str, Pod] | None) -> Finding:
+        clauses: list[Phrase] = []
+        remedies: list[Remedy] = []
+        if leader is not None:
+            role, pod = leader
+            ref = Ref.of(pod.subject)
+            clauses.append((ref, f" has {pod.phase.lower()}, so no worker can reach the {role}"))
+            phrase = ("read in the log of ", ref, " why it ended without its workers")
+            logs = kubectl("logs", pod.name, namespace=pod.namespace)
+            remedies.append(Remedy(kind="readLogs", phrase=phrase, commands=(logs,)))
+        if (left := leftovers_of(whole)) is not None:
+            clauses.append(left.clause)
+            remedies += [structs.replace(left.deletion, edits=())] if left.deletion else []
+        elif facts.has_ended:
+            clauses.append((whole.ref, f" has {'succeeded' if facts.succeeded else 'failed'}"))
+        may_be_replaced = not facts.has_ended and leader is not None and leader[1].phase == "Failed"
+        return Finding(
+            code=self.codes[0],
+            status=Effect.WAITS if may_be_replaced else Effect.BLOCKS,
+            summary=(f"its {leader[0] if leader else 'job'} has already ended",),
+            clauses=tuple(clauses),
+            remedies=tuple(remedies),
+        )
+
+
+def _ended_leader(case: Case, facts: JobFacts) -> tuple[str, Pod] | None:
+    """The leading role and its last Pod, if all its Pods have ended.
+
+    A role that runs before the other roles may be meant to end first.
+    """
+    for role in facts.roles if len(facts.roles) > 1 else ():
+        runs_first = facts.order is not None and role.name not in facts.order.later
+        if role.name in _LEADERS and role.marks and (facts.has_ended or not runs_first):
+            pods = [pod for pod in case.job.pods if set(role.marks).issubset(pod.labels)]
+            if pods and all(pod.terminal for pod in pods):
+                return role.name, max(pods, key=lambda pod: (pod.created_us, pod.key))
+    return None
+
+
+CHECK = EndedLeader()
