@@ -123,6 +123,16 @@ class GangQueues:
         """The gangs of a queue and of all below it, the oldest first."""
         return self._below.get(name, ())
 
+    def ahead_of(self, gang: QueuedGang, name: str) -> list[QueuedGang]:
+        """The other gangs below the queue `name` that may get free quota before `gang` does.
+
+        In one queue, the higher priority comes first, and then the older gang. Between queues the order
+        follows their shares, so any gang of another queue may come first.
+        """
+        place = (-gang.priority, gang.since)
+        others = (each for each in self.below(name) if each.uid != gang.uid)
+        return [each for each in others if each.queue != gang.queue or (-each.priority, each.since) <= place]
+
     @cached_property
     def _below(self) -> dict[str, list[QueuedGang]]:
         chains = {name: self.chain(name) for name in self.queues}
@@ -150,6 +160,15 @@ class GangQueues:
             used = max(sum(amount for _, amount in holders), 0 if held else queue.reported.get(resource, 0))
             if used + asked[resource] > limits[resource]:
                 yield Overrun(queue.name, rule, resource, limits[resource], asked[resource], used, holders)
+
+
+def with_requests_of(gang: QueuedGang, others: Sequence[QueuedGang]) -> QueuedGang:
+    """`gang`, which also asks for what `others` wait for of the same resources."""
+    step = summed((gang.step, *(each.pending or each.minimum for each in others)))
+    minimum = summed(each.minimum for each in (gang, *others))
+    return gang._replace(
+        step={name: step[name] for name in gang.step}, minimum={name: minimum[name] for name in gang.minimum}
+    )
 
 
 def summed(amounts: Iterable[ByResource]) -> dict[str, int]:

@@ -12,6 +12,7 @@ from typing import Final
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Overrun, QueuedGang, summed
 
 CAPABILITY: Final = "capability"
+CLUSTER: Final = "cluster"
 GUARANTEES: Final = "guarantees"
 SHARE: Final = "share"
 ROOT: Final = "root"
@@ -29,7 +30,7 @@ def uses_capacity(tree: GangQueues) -> bool:
 def volcano_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
     """The ceilings that keep `gang` out of its queue, or else keep its Pods off the nodes.
 
-    The size of the cluster is left out: that is a lack of room.
+    The size of the cluster is left to `cluster_overruns`.
     """
     chain = tree.chain(gang.queue)
     asked, held = (gang.minimum, _reserved) if gang.phase == PENDING else (gang.step, None)
@@ -40,6 +41,54 @@ def volcano_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
                 known = found.setdefault((queue.name, each.resource), each)
                 found[queue.name, each.resource] = min(known, each, key=lambda one: one.limit)
     return list(found.values())
+
+
+def capability_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
+    """Each `capability` that `gang` exceeds, also where the guarantees leave even less."""
+    return volcano_overruns(replace(tree, cluster=None), gang)
+
+
+def cluster_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
+    """Where all nodes together are too small for `gang` and the other gangs of its queue.
+
+    A queue's `realCapability` is at most the size of the cluster, and Volcano calls this a quota, too.
+    """
+    if gang.phase == PENDING and tree.cluster is not None:
+        limits = {name: tree.cluster.get(name, 0) for name in gang.minimum}
+        yield from tree.overruns(tree.queues[gang.queue], CLUSTER, limits, gang.minimum, _reserved)
+
+
+def waiting_ahead(tree: GangQueues, gang: QueuedGang, queue: str) -> list[QueuedGang]:
+    """The gangs that get free quota of `queue` before `gang`, but for those larger than the cluster."""
+    cluster = tree.cluster
+    return [
+        each
+        for each in tree.ahead_of(gang, queue)
+        if (each.phase == PENDING or (gang.phase != PENDING and each.step))
+        and (cluster is None or all(amount <= cluster.get(name, 0) for name, amount in each.minimum.items()))
+    ]
+
+
+def enqueued_first(tree: GangQueues, gang: QueuedGang) -> list[QueuedGang]:
+    """The gangs of its own queue that enqueue lets in before `gang`. It passes over those that do not fit."""
+    used = summed(map(_reserved, tree.below(gang.queue)))
+    limits = (*(tree.cluster or {}).items(), *ceiling(tree, tree.queues[gang.queue]).items())
+    ahead = waiting_ahead(tree, gang, gang.queue) if gang.phase == PENDING else []
+    enqueued = []
+    for each in sorted(ahead, key=lambda each: -each.priority):
+        total = summed((used, each.minimum))
+        if all(total[name] <= most for name, most in limits if each.minimum.get(name)):
+            used = total
+            enqueued.append(each)
+    return enqueued
+
+
+def once_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, QueuedGang]:
+    """`tree` and `gang` when the gang is in its queue, and its Pods exist."""
+    if gang.phase != PENDING:
+        return tree, gang
+    gang = gang._replace(phase="Inqueue", pending=gang.minimum, step=gang.minimum)
+    return replace(tree, gangs={**tree.gangs, gang.uid: gang}), gang
 
 
 def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:

@@ -119,6 +119,12 @@ class Reported:
             and CauseKind.QUOTA not in causes_in(messages)
         )
 
+    @property
+    def blames_queue_or_cluster(self) -> bool:
+        """Whether Volcano has blamed the quota of the queue, as it also does if the cluster is too small."""
+        refusal = self.last_refusal
+        return refusal is not None and "queue resource quota insufficient" in refusal.words.message
+
     @cached_property
     def unjudged_reasons(self) -> tuple[str, ...]:
         """The reasons of its scheduler that ganger does not judge."""

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Finding, Outlook, Remedy, Stage
+from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, few_of, refs_in
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
@@ -20,6 +21,7 @@ from ganger.live.reporters.kubelet import containers_in
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.kueue.stored import condition_of, has_finished, is_admitted, stored_workload
 from ganger.queries.why.checks.outlook import outlook_of
+from ganger.queries.why.checks.registry import checks_of
 from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
 from ganger.queries.why.checks.started import enough_run, runs
 from ganger.worker.object_views import record_of
@@ -164,10 +166,10 @@ def _has_running_pods(case: Case) -> bool:
 
 def _lasting_cause(case: Case) -> Finding | None:
     """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
-    from ganger.queries.why.checks.runner import findings_of
     from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
 
-    findings = findings_of(case)
+    checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
+    findings = headline_first(found for each in checks if each.applies(case) for found in each.run(case))
     if not findings or outlook_of(case, findings) is not Outlook.STUCK:
         return None
     main = findings[0]

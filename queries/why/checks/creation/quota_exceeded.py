@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import accumulate
+from itertools import accumulate, chain
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -12,12 +12,10 @@ from ganger.domain.creation.quotas import (
     POD_OBJECTS,
     Demand,
     hard_of,
-    is_in_scope,
     needed_of,
     passing,
     quota_amounts,
     resource_of,
-    usage_of,
 )
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
@@ -25,6 +23,7 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.wording import so_many
 from ganger.live.creation.missing_pods import spare_of
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.live.creation.wrong_amounts import wrong_amount
@@ -34,6 +33,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.policies import RESOURCE_QUOTA
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.examined import examined
+from ganger.queries.why.checks.creation.quota_rivals import QuotaRivals, demands_of, rivals_of
 from ganger.queries.why.checks.creation.quota_usage import QuotaUse, uses_of
 from ganger.queries.why.checks.creation.template_check import (
     CreationCheck,
@@ -84,13 +84,7 @@ class QuotaExceeded(CreationCheck):
         readable = (each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each))
         quotas = {each["metadata"]["name"]: each for each in readable}
         refusal = self.refusal(case)
-        demands = [
-            Demand(
-                pods.role.number,
-                {n: usage_of(pods.spec) for n, q in quotas.items() if is_in_scope(pods.spec, q)},
-            )
-            for pods in to_create(case).pods
-        ]
+        demands = demands_of(case, quotas)
         if of_parts := list(_gaps_of_parts(case, quotas)):
             yield _finding(
                 case, None, demands, quotas, uses_of(case, list(quotas.values())), refusal, of_parts
@@ -172,15 +166,7 @@ def _finding(
     refusal: CreationRefusal | None,
     of_parts: Sequence[_QuotaGap] = (),
 ) -> Finding:
-    gaps = list(of_parts)
-    for quota, manifest in quotas.items():
-        used, needed = uses[quota].total(), needed_of(demands, quota)
-        gaps += [
-            _QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
-            for name, hard in hard_of(manifest).items()
-            if needed[name] and used[name] + needed[name] > hard
-        ]
-    gaps.sort(key=lambda gap: scarce_first(resource_of(gap.name)))
+    gaps = _gaps(case, demands, quotas, uses, of_parts)
     users = _users(case, uses)
     first, *others = gaps
     clauses = [first.clause, *(gap.clause for gap in others)]
@@ -192,13 +178,35 @@ def _finding(
             gap.quota.name == refusal.name and gap.name in refusal.quantities("limited") for gap in gaps
         )
     waits = tuple(_wait(case, gaps, uses, users))
-    objection = Objection(tuple(clauses), (_raise(gaps), *waits))
+    rivals = rivals_of(case, quotas)
+    for_all = _gaps(case, demands, quotas, uses, of_parts, list(chain.from_iterable(rivals.demands)))
+    objection = Objection(tuple(clauses), (_raise(for_all, rivals), *waits))
     finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
     finding = replace(finding, is_used_by_others=any(each.kind == "waitForJobs" for each in waits))
     if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
         return _with_users(case, finding, {gap: _shares(gap, uses[gap.quota.name], users) for gap in gaps})
     leaving = ("Pods that are being deleted will free enough",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
+
+
+def _gaps(
+    case: Case,
+    demands: Sequence[Demand],
+    quotas: Mapping[str, Json],
+    uses: Mapping[str, QuotaUse],
+    of_parts: Sequence[_QuotaGap],
+    earlier: Sequence[Demand] = (),
+) -> list[_QuotaGap]:
+    """Where `demands` exceed a quota once the `earlier` demands are met, the scarcest resource first."""
+    gaps = list(of_parts)
+    for quota, manifest in quotas.items():
+        used, needed = uses[quota].total() + needed_of(earlier, quota), needed_of(demands, quota)
+        gaps += [
+            _QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
+            for name, hard in hard_of(manifest).items()
+            if needed[name] and used[name] + needed[name] > hard
+        ]
+    return sorted(gaps, key=lambda gap: scarce_first(resource_of(gap.name)))
 
 
 def _with_users(case: Case, finding: Finding, shares: Mapping[_QuotaGap, Counter[Ref]]) -> Finding:
@@ -265,7 +273,7 @@ def _used_by(case: Case, gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]
     return few_of(parts)
 
 
-def _raise(gaps: Sequence[_QuotaGap]) -> Remedy:
+def _raise(gaps: Sequence[_QuotaGap], rivals: QuotaRivals) -> Remedy:
     """All quotas must let a Pod pass, so they are raised together, each to the least that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:
@@ -277,11 +285,14 @@ def _raise(gaps: Sequence[_QuotaGap]) -> Remedy:
         )
 
     steps = [(f"{gap.name} of ", gap.quota, f" to {raised[gap.quota][gap.name]}") for gap in gaps]
+    count = sum(any(needed_of(each, gap.quota.name)[gap.name] for gap in gaps) for each in rivals.demands)
+    covers = f", which also covers {so_many(count, 'other waiting job')}" if count else ""
+    covers += "; more jobs wait, and were not counted" if rivals.is_cut_off else ""
     only = gaps[0] if len(gaps) == 1 else None
     return Remedy(
         kind="raiseQuota",
-        phrase=("raise ", *joined(steps, " and ")),
-        edits=tuple(map(edit, raised)),
+        phrase=("raise ", *joined(steps, " and "), covers),
+        edits=() if rivals.is_cut_off else tuple(map(edit, raised)),
         subjects=tuple(quota.subject for quota in raised),
         before=only.text(only.hard) if only else None,
         after=only.text(only.used + only.needed) if only else None,

@@ -92,7 +92,7 @@ def refused(
     wake = _waking(case) if refusal else ()
     return Finding(
         code=code,
-        status=Effect.WOULD_BLOCK if _is_held_before(case, refusal) else Effect.BLOCKS,
+        status=Effect.WOULD_BLOCK if is_held_before(case, refusal) else Effect.BLOCKS,
         summary=(f"{_its_pods(case, count)} cannot be created",),
         clauses=tuple(clauses),
         said=None if refusal is None else refusal.said,
@@ -106,7 +106,7 @@ def refused(
 
 def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
     """The finding that the cause of `refusal` is gone, while the Pods are still missing."""
-    if case.forked_at is None and case.job.missing and not _is_held_before(case, refusal):
+    if case.forked_at is None and case.job.missing and not is_held_before(case, refusal):
         wake = Remedy(kind="retry", phrase=("make its controller try at once",), commands=_waking(case))
         yield Finding(
             code=refusal.code,
@@ -152,7 +152,7 @@ def deletion(ref: Ref) -> Remedy:
     )
 
 
-def _is_held_before(case: Case, refusal: CreationRefusal | None) -> bool:
+def is_held_before(case: Case, refusal: CreationRefusal | None) -> bool:
     """Whether no controller tries now: the job is suspended, queued, or exists only on a copy."""
     facts = [part.facts for part in case.job.parts if part.facts is not None]
     if case.forked_at is not None or (facts and facts[0].suspended):

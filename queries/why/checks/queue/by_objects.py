@@ -15,15 +15,17 @@ def is_blocked_by_gang_queue(case: Case) -> bool:
 
 
 def passes_gang_queue(case: Case) -> bool:
-    """Whether, on a copy, the Queues of KAI let the job pass, and explained what KAI had said of quota."""
+    """Whether, on a copy, the Queues let the job pass, and explained what their scheduler had said."""
     before = case.original
     if before is None or before.unit is None or not case.state.read_objects:
         return False
-    from ganger.queries.why.checks.queue.kai import CHECK
+    from ganger.queries.why.checks.queue import kai, volcano
 
-    if not CHECK.applies(case) or CHECK.gang_of(case) is None or CHECK.run(case):
+    check = next((each for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
+    if check is None or check.gang_of(case) is None or check.run(case):
         return False
-    return CHECK.blocks(before) or CauseKind.QUOTA not in causes_in(before.unit.reported.messages)
+    blames_quota = CauseKind.QUOTA in causes_in(before.unit.reported.messages)
+    return check.blocks(before) or (check is kai.CHECK and not blames_quota)
 
 
 def borrowed_by_other_queues(case: Case) -> tuple[Phrase, ...]:

@@ -1,7 +1,6 @@
 """A gang that a Queue of Volcano or KAI keeps waiting, as the objects show.
 
-The configuration of their schedulers is not in the objects. So a finding says what it assumes. The
-remedies for Volcano have no edits: they are never called tested.
+The configuration of their schedulers is not in the objects. So a finding says what it assumes.
 """
 
 from abc import abstractmethod
@@ -13,17 +12,19 @@ from typing import ClassVar, Final
 from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.findings.commands import kubectl_delete, kubectl_set
+from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import so_many
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import OVERCOMMIT
 from ganger.live.advising.same_cause import causes_in
 from ganger.live.queues.gang_queues import GangQueueReader
+from ganger.live.read_kinds.declaration import ReadKind
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, examined
@@ -184,16 +185,31 @@ class GangQueueCheck(Check):
     def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
         """The changes that lift one limit."""
 
-    def raised(self, over: Overrun, path: Sequence[str], before: object, after: object) -> Remedy:
-        queue = queue_ref(over.queue)
-        return Remedy(
-            kind="raiseQuota",
-            phrase=(f"raise {'.'.join(path)} of ", queue, f" from {before} to {after}"),
-            subjects=(queue.subject,),
-            before=str(before),
-            after=str(after),
-            commands=(kubectl_set(queue, path, after, group=self.reader.queue_kind.kind.group),),
-        )
+
+def raise_for_all(raises: Sequence[Remedy]) -> Remedy:
+    """The `raises` of several limits as one remedy, since a gang must pass all limits."""
+    return replace(
+        raises[0],
+        phrase=joined((each.phrase for each in raises), ", and "),
+        edits=tuple(edit for each in raises for edit in each.edits),
+        subjects=tuple(dict.fromkeys(each.subjects[0] for each in raises)),
+        commands=tuple(each.commands[0] for each in raises),
+    )
+
+
+def raise_of(kind: ReadKind, queue: str, path: tuple[str, ...], before: object, after: object) -> Remedy:
+    from ganger.queries.why.checks.queue.kueue.changes import setting
+
+    phrase = (f"raise {'.'.join(path)} of ", queue_ref(queue), f" from {before} to {after}")
+    return replace(
+        setting("raiseQuota", phrase, kind, queue, (path, after)), before=str(before), after=str(after)
+    )
+
+
+def covering(remedy: Remedy, ahead: Sequence[QueuedGang]) -> Remedy:
+    """`remedy`, which says that its amount includes the gangs `ahead`."""
+    covers = f", which also covers {so_many(len(ahead), 'job')} ahead of it"
+    return replace(remedy, phrase=(*remedy.phrase, covers)) if ahead else remedy
 
 
 def _with_users(

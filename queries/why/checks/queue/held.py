@@ -23,7 +23,13 @@ from ganger.queries.why.checks.queue.by_objects import (
 
 
 class HeldByQueue(Check):
-    codes = ("queue.quotaExceeded", "queue.deactivated", "queue.notAdmitted", "queue.notReleased")
+    codes = (
+        "queue.quotaExceeded",
+        "queue.deactivated",
+        "queue.notAdmitted",
+        "queue.notReleased",
+        "queue.notJudged",
+    )
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
@@ -31,7 +37,13 @@ class HeldByQueue(Check):
             return
         if (queued := queued_workload(case)) is not None and queued.explains_hold:
             return
-        if unit.reported.holder is not None:
+        if (
+            unit.reported.blames_queue_or_cluster
+            and unit.reported.system is not None
+            and not unit.reported.admitted
+        ):
+            yield _quota_or_cluster(unit, unit.reported.system)
+        elif unit.reported.holder is not None:
             yield _held(case, unit, unit.reported.holder)
         elif unit.entity is not None and unit.reported.system is not None and _blames_quota(unit):
             yield _over_quota(unit, unit.reported.system)
@@ -61,6 +73,8 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
         return replace(_finding(unit, system, "notAdmitted", why), summary=("it has too few Pods",))
+    if unit.is_fork and system.schedules and not _message(unit):
+        return _finding(unit, system, "notJudged", why, Effect.UNKNOWN)
     return replace(_finding(unit, system, "notAdmitted", why), is_used_by_others=None)
 
 
@@ -97,6 +111,16 @@ def _message(unit: SchedulingUnit) -> str:
 
 def _blames_quota(unit: SchedulingUnit) -> bool:
     return CauseKind.QUOTA in causes_in([_message(unit)])
+
+
+def _quota_or_cluster(unit: SchedulingUnit, system: Adapter) -> Finding:
+    """The Queues do not explain Volcano's message. So no test shows whether a change lifts it."""
+    found = _over_quota(unit, system)
+    if unit.is_fork:
+        return replace(found, code="queue.notJudged", status=Effect.UNKNOWN)
+    return replace(
+        found, clauses=(*found.clauses, ("it also says so if the cluster is too small or too full",))
+    )
 
 
 def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:

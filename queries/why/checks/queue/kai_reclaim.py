@@ -24,8 +24,7 @@ from ganger.live.queues.kai_shares import shares_in
 from ganger.live.read_kinds.gang_queues import KAI_QUEUE
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_size import fewer_pods
-from ganger.queries.why.checks.queue.gang_queues import amount_text, queue_ref
-from ganger.queries.why.checks.queue.kueue.changes import setting
+from ganger.queries.why.checks.queue.gang_queues import amount_text, queue_ref, raise_for_all, raise_of
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 
 NO_RECLAIM: Final = "queue.noReclaim"
@@ -175,17 +174,8 @@ class Reclaim:
             before, after = in_spec(resource, bounds[resource]), in_spec(resource, amount)
             bounds = {**bounds, resource: amount}
             queues[name] = queue._replace(quota=bounds) if field == QUOTA else queue._replace(limit=bounds)
-            path = ("spec", "resources", resource, field)
-            phrase = (f"raise {'.'.join(path)} of ", queue_ref(name), f" from {before} to {after}")
-            part = setting("raiseQuota", phrase, KAI_QUEUE, name, (path, after))
-            parts.append(replace(part, before=str(before), after=str(after)))
-        remedy = replace(
-            parts[0],
-            phrase=tuple(word for each in parts for word in (", and ", *each.phrase))[1:],
-            edits=tuple(edit for each in parts for edit in each.edits),
-            subjects=tuple(dict.fromkeys(each.subjects[0] for each in parts)),
-            commands=tuple(each.commands[0] for each in parts),
-        )
+            parts.append(raise_of(KAI_QUEUE, name, ("spec", "resources", resource, field), before, after))
+        remedy = raise_for_all(parts)
         return _evicting(remedy, self._after(dataclasses.replace(self.tree, queues=queues), self.gang) or ())
 
     def smaller(self) -> Iterator[Remedy]:

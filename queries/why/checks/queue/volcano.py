@@ -3,28 +3,45 @@
 import shlex
 from collections.abc import Iterator
 from functools import partial
+from heapq import nlargest
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
+from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, with_requests_of
 from ganger.domain.quota.volcano import (
     CAPABILITY,
+    CLUSTER,
     GUARANTEES,
     OVERCOMMIT,
     PENDING,
     ROOT,
     borrowers,
+    capability_overruns,
+    cluster_overruns,
+    enqueued_first,
+    once_enqueued,
     overcommit_overruns,
     share_overruns,
     uses_capacity,
     volcano_overruns,
+    waiting_ahead,
 )
 from ganger.live.queues.volcano import VOLCANO_QUEUES
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
+from ganger.queries.why.checks.awaited.standstill import examines_others
+from ganger.queries.why.checks.queue.gang_queues import (
+    GangQueueCheck,
+    amount_text,
+    covering,
+    queue_ref,
+    raise_for_all,
+    raise_of,
+)
 
 
 class VolcanoQueueCheck(GangQueueCheck):
@@ -38,13 +55,24 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield self.unusable((queue, f" is not open: its state is {state}"), ("open ", queue), command)
         if uses_capacity(tree):
             yield from self.not_a_leaf(tree, gang)
+        if case.original is not None:  # no Volcano has run on a copy
+            gang = with_requests_of(_as_submitted_again(case, gang), enqueued_first(tree, gang))
         overruns = volcano_overruns(tree, gang)
+        if not overruns and (over := _beyond_cluster(case, tree, gang)) is not None:
+            is_small = over.asked > over.limit
+            summary = f"Volcano finds the cluster too {'small' if is_small else 'full'} for it"
+            for found in self.over_limit(case, tree, gang, [over]):
+                yield replace(found, summary=(summary,), never=is_small)
+            return
         if not overruns and case.unit is not None and case.unit.standing is Standing.FITS:
             overruns = list(share_overruns(tree, gang))  # without room, the share only repeats that
         if not overruns and case.unit is not None and case.unit.reported.waits_for_capacity:
             overruns = sorted(overcommit_overruns(tree, gang), key=lambda each: scarce_first(each.resource))[
                 :1
             ]
+        if not overruns and case.original is not None and case.unit and case.unit.reported.holder:
+            later = [*overcommit_overruns(tree, gang), *share_overruns(*once_enqueued(tree, gang))]
+            overruns = later if later and not _lacks_nodes(case) else []
         yield from self.over_limit(case, tree, gang, overruns)
 
     def borrowed(self, case: Case) -> Iterator[Phrase]:
@@ -65,6 +93,8 @@ class VolcanoQueueCheck(GangQueueCheck):
         most = f"may use {amount_text(over.resource, over.limit)} {over.resource}"
         if over.rule == OVERCOMMIT:
             return (f"{most} (the plugin overcommit), and each PodGroup that is Inqueue counts",)
+        if over.rule == CLUSTER:
+            return (f"{most}, which is all that the nodes have",)
         if over.rule == CAPABILITY:
             return (f"{most} (spec.capability)",)
         if over.rule == GUARANTEES:
@@ -78,15 +108,67 @@ class VolcanoQueueCheck(GangQueueCheck):
         return (f"{most}, its share by spec.weight", *((" beside ", *names) if names else ()))
 
     def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+        ahead = waiting_ahead(tree, gang, over.queue) if examines_others(case) else []
+        with_ahead = with_requests_of(gang, ahead)
         if over.rule == CAPABILITY:
-            before, after = (
-                quantity_of(over.resource, each) for each in (over.limit, over.used + over.asked)
-            )
-            yield self.raised(over, ("spec", "capability", over.resource), before, after)
+            overruns = capability_overruns(tree, with_ahead) if examines_others(case) else [over]
+            yield covering(raise_for_all(list(map(_raised, overruns))), ahead)
+        elif over.rule == CLUSTER:
+            if ahead:  # the search for nodes does not see gangs without Pods
+                more = amount_text(over.resource, over.used + with_ahead.minimum[over.resource] - over.limit)
+                yield covering(
+                    Remedy(kind="addNodes", phrase=(f"add nodes with {more} {over.resource}",)), ahead
+                )
         elif over.rule == GUARANTEES:
             yield Remedy(kind="raiseQuota", phrase=("lower spec.guarantee of ", *_guaranteed(tree, over)))
         elif over.rule != OVERCOMMIT:
             yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
+
+
+def _beyond_cluster(case: Case, tree: GangQueues, gang: QueuedGang) -> Overrun | None:
+    """The scarcest resource for which the size of the cluster is the limit of the queue.
+
+    Not every configuration has this limit, so Volcano must have blamed the queue. On a copy, a plain lack
+    of free nodes is left to the scheduling stage.
+    """
+    if case.unit is None or not case.unit.reported.blames_queue_or_cluster:
+        return None
+    over = min(cluster_overruns(tree, gang), key=lambda each: scarce_first(each.resource), default=None)
+    return None if over is None or (case.original is not None and _lacks_nodes(case)) else over
+
+
+def _lacks_nodes(case: Case) -> bool:
+    from ganger.queries.why.case.planned_pods import planned
+
+    plan = planned(case)
+    if plan.entity is None or plan.entity.gate is not None:
+        return False
+    attempt = plan.trial.decide(plan.entity).attempt
+    return attempt.outcome != "scheduled" and not attempt.victims
+
+
+def _as_submitted_again(case: Case, gang: QueuedGang) -> QueuedGang:
+    """On a copy with a changed job, `minResources` is at most what the largest of the needed Pods request."""
+    job, before = case.job, (case.original or case).job
+    if job.bound or (job.missing, job.needed) == (before.missing, before.needed):
+        return gang
+    from ganger.queries.why.case.planned_pods import planned
+
+    if not (shapes := [pod.spec.shape for pod in planned(case).pods]):
+        return gang
+    needed = job.needed or len(shapes)
+    minimum = {
+        name: min(amount, sum(nlargest(needed, (int(shape.requested(name)) for shape in shapes))))
+        for name, amount in gang.minimum.items()
+    }
+    return gang._replace(minimum=minimum, step=minimum)
+
+
+def _raised(over: Overrun) -> Remedy:
+    before, after = (quantity_of(over.resource, each) for each in (over.limit, over.used + over.asked))
+    return raise_of(
+        VOLCANO_QUEUES.queue_kind, over.queue, ("spec", "capability", over.resource), before, after
+    )
 
 
 def _guaranteed(tree: GangQueues, over: Overrun) -> Phrase:

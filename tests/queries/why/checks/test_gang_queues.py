@@ -123,8 +123,10 @@ def test_a_queue_that_holds_a_gang_is_named(objects, words):
     assert ("assumed: " in told.cause.text) is (code == "queue.overLimit")
     assert "quota" not in told.not_judged
     assert told.would_help
-    is_of_kai = code == "queue.overLimit" and "KAI" in told.findings[0].text
-    assert [each.kind for each in told.would_help if each.proved] == (["raiseQuota"] if is_of_kai else [])
+    has_field = code == "queue.overLimit" and "(spec." in told.findings[0].text
+    has_pods = any(each["metadata"]["name"] == "train-0" for each in objects)
+    tested = [each.kind for each in told.would_help if each.proved]
+    assert tested == (["raiseQuota"] if has_field and has_pods else [])
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,181 @@
+"""The job that is waited for is examined: no answer advises waiting for a job that cannot end."""
+
+import json
+
+import pytest
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.phrase import Audience
+from ganger.domain.kube.times import SECOND
+from ganger.queries.why.question import why_job
+from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
+from support.questions.asking import case_of, codes, named_case
+from support.questions.creating import spec_of, thing
+
+TRAIN = "Job/team/train"
+NO_IMAGE = {
+    "phase": "Pending",
+    "containerStatuses": [
+        {"name": "main", "image": "i", "state": {"waiting": {"reason": "ImagePullBackOff"}}}
+    ],
+}
+IN_INIT = {"phase": "Pending", "initContainerStatuses": [{"name": "wait", "state": {"running": {}}}]}
+
+
+def asked(objects, subject=TRAIN, *, after=120, **options):
+    with case_of(objects, subject) as case:
+        return why_job(
+            case.cluster, case.ref, now=case.now + after * SECOND, budget=SearchBudget(30), **options
+        )
+
+
+def waits(told):
+    return [each.change for each in told.would_help if each.kind.startswith("wait")]
+
+
+def commands(told):
+    return [command for each in told.would_help for command in each.commands]
+
+
+def find(objects, kind, prefix):
+    return next(o for o in objects if o["kind"] == kind and o["metadata"]["name"].startswith(prefix))
+
+
+def holder(name="old", status=None, pod_status=None):
+    job = batch_job(name, status=status)
+    return [job, pod(f"{name}-0", job) | ({"status": pod_status} if pod_status else {})]
+
+
+def behind_quota(cpus=1):
+    return [NODE, thing("ResourceQuota", "q", spec={"hard": {"cpu": str(cpus)}}), batch_job()]
+
+
+def on_full_node():
+    node = NODE | {"status": {"allocatable": {"cpu": "1", "pods": "9"}}}
+    return [node, batch_job(), pod("train-0", batch_job(), "Pending")]
+
+
+@pytest.mark.parametrize("waiting", [behind_quota, on_full_node])
+@pytest.mark.parametrize(
+    ("other", "words", "command"),
+    [
+        (holder(status=condition("Complete")), "has succeeded, but Pod old-0 is left over", "pod old-0"),
+        (holder(status=condition("Failed")), "has failed, but Pod old-0 is left over", "pod old-0"),
+        (holder(pod_status=NO_IMAGE), "cannot start: its Pod cannot get an image", "job.batch old"),
+    ],
+)
+def test_a_job_at_a_standstill_is_not_waited_for(waiting, other, words, command):
+    told = asked([*waiting(), *other])
+    assert f"Job old {words}" in told.findings[0].text
+    assert (waits(told), told.outlook) == ([], "stuck")
+    assert f"kubectl delete {command} -n team" in commands(told)
+
+
+@pytest.mark.parametrize(
+    "other",
+    [holder(), holder(pod_status=IN_INIT), holder()[1:], holder(status=condition("Complete"))],
+    ids=["it runs", "it is under way", "its object was not saved", "it has just ended"],
+)
+def test_a_job_that_may_end_is_waited_for(other):
+    assert waits(asked([*behind_quota(), *other], after=5)) == ["wait until Job old has ended"]
+
+
+def test_the_wait_is_for_the_job_that_runs():
+    told = asked([*behind_quota(2), *holder(pod_status=NO_IMAGE), *holder("sound")])
+    assert (waits(told), told.outlook) == (["wait for the end of Job sound"], "waiting")
+
+
+def test_a_tenant_does_not_learn_why_a_job_of_another_namespace_cannot_start():
+    other = json.loads(json.dumps(holder("secret", pod_status=NO_IMAGE)).replace('"team"', '"other"'))
+    told = asked([*on_full_node(), *other], sees=Audience.tenant("team").sees)
+    assert "a Job in another namespace cannot start" in told.findings[0].clauses
+    assert "secret" not in repr((told.findings, told.would_help))
+
+
+def test_a_raised_resource_quota_covers_the_other_jobs_that_try():
+    others = [batch_job("rival", parallelism=3), batch_job("paused", suspend=True)]
+    told = asked([*behind_quota(), *holder(), *others])
+    assert [(each.after, each.proved) for each in told.would_help if each.kind == "raiseQuota"] == [
+        ("5", True)
+    ]
+
+
+def without_job(objects, name):
+    gone = find(objects, "Job", name), find(objects, "Pod", name)
+    return [each for each in objects if each not in gone]
+
+
+def test_a_workload_without_an_owner_is_not_waited_for():
+    objects = without_job(named_case("own-queue-full"), "older")
+    assert not any("delete" in each for each in commands(asked(objects, "Job/n02/train")))  # only unsaved
+    del find(objects, "Workload", "job-older")["metadata"]["ownerReferences"]
+    told = asked(objects, "Job/n02/train")
+    assert "has no owner" in told.findings[0].text
+    assert waits(told) == ["wait for the end of Job old"]
+    assert "kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)
+
+
+def test_the_workload_of_a_job_that_has_ended_is_left_over():
+    objects = named_case("own-queue-full")
+    find(objects, "Job", "older")["status"] = condition("Complete")
+    find(objects, "Pod", "older")["status"]["phase"] = "Succeeded"
+    told = asked(objects, "Job/n02/train")
+    assert "Job older has succeeded, but Workload job-older-a1d9d is left over" in told.findings[0].text
+
+
+def test_an_admitted_job_that_fits_no_node_is_not_waited_for():
+    objects = named_case("own-queue-full")
+    find(objects, "Pod", "older").update(spec=spec_of({"cpu": "9000"}), status={"phase": "Pending"})
+    told = asked(objects, "Job/n02/train")
+    assert "Job older cannot start" in told.findings[0].text
+    assert waits(told) == ["wait for the end of Job old"]
+
+
+def test_the_head_of_a_strict_queue_is_larger_than_the_quota():
+    objects = named_case("strict-head-of-line")
+    assert asked(objects, "Job/n07/train").outlook == "waiting"
+    find(objects, "Job", "big")["spec"].update(parallelism=100, completions=100)
+    head = find(objects, "Workload", "job-big")
+    head["spec"]["podSets"][0]["count"] = 100
+    del head["status"]["resourceRequests"]
+    told = asked(objects, "Job/n07/train")
+    assert "Job big cannot start: its queue lacks quota, even if all other jobs end" in told.findings[0].text
+    assert told.outlook == "stuck"
+    assert "kubectl delete job.batch big -n n07" in commands(told)
+
+
+def test_the_workload_of_an_earlier_job_with_the_same_name():
+    objects = named_case("own-queue-full")
+    metadata = find(objects, "Workload", "job-train")["metadata"]
+    del metadata["ownerReferences"]
+    metadata["labels"]["kueue.x-k8s.io/job-uid"] = "earlier"
+    assert codes(asked(objects, "Job/n02/train"))[0] == ("queue.leftoverWorkload", "blocks")
+
+
+def training(kind, field, leader, phase, status=None):
+    job = made(
+        kind,
+        status=status,
+        **{field: {role: {"replicas": 1, "template": TEMPLATE} for role in (leader, "Worker")}},
+    )
+    label = "training.kubeflow.org/replica-type"
+    first = pod("first", job, phase, labels={label: leader.lower()})
+    return [NODE, job, first, pod("worker", job, labels={label: "worker"}) | {"status": IN_INIT}]
+
+
+PYTORCH = ("PyTorchJob", "pytorchReplicaSpecs", "Master")
+
+
+@pytest.mark.parametrize("kind", [PYTORCH, ("MPIJob", "mpiReplicaSpecs", "Launcher")])
+@pytest.mark.parametrize("by_pod", [True, False])
+def test_a_worker_whose_leader_has_ended(kind, by_pod):
+    subject = "Pod/team/worker" if by_pod else f"{kind[0]}/team/train"
+    told = asked(training(*kind, "Succeeded"), subject)
+    assert told.findings[0].summary == f"its {kind[2].lower()} has already ended"
+    assert "startup.leaderEnded" not in dict(codes(asked(training(*kind, "Running"), subject)))
+
+
+def test_a_job_that_has_succeeded_notes_its_leftover_pods():
+    told = asked(training(*PYTORCH, "Succeeded", condition("Succeeded")), "PyTorchJob/team/train")
+    assert told.started
+    assert ("startup.podsLeftOver", "cleared") in codes(told)

@@ -1,0 +1,101 @@
+"""Queues of Volcano and KAI in a cluster that is too small, or in which several gangs wait."""
+
+import pytest
+
+from support.objects.job_objects import NODE, made, owned, pod
+from support.questions.asking import answer
+from support.questions.creating import CREATED, spec_of, thing
+
+VOLCANO, TRAIN = "scheduling.volcano.sh/v1beta1", "Job/team/train"
+
+
+def queue(**spec):
+    return thing("Queue", "default", api=VOLCANO, namespace="", spec=spec, status={"state": "Open"})
+
+
+def gang(name, cpus, phase="Pending", **more):
+    spec = spec_of({"cpu": str(cpus)}, schedulerName="volcano", **more)
+    job = made(
+        "Job-volcano", name, minAvailable=1, tasks=[{"name": "w", "replicas": 1, "template": {"spec": spec}}]
+    )
+    minimum = {"minMember": 1, "minResources": {"cpu": str(cpus)}, "minTaskMember": {"w": 1}}
+    group = owned(thing("PodGroup", name, api=VOLCANO, spec=minimum, status={"phase": phase}), job)
+    if phase != "Pending":
+        member = pod(
+            f"{name}-w-0",
+            job,
+            "Running" if "nodeName" in more else "Pending",
+            annotations={"scheduling.k8s.io/group-name": name},
+        )
+        return [job, group, member | {"spec": spec}]
+    refusal = thing(
+        "Event",
+        f"{name}.1",
+        involvedObject={"apiVersion": VOLCANO, "kind": "PodGroup", **group["metadata"]},
+        reason="Unschedulable",
+        message="queue resource quota insufficient: insufficient cpu",
+        lastTimestamp=CREATED,
+        type="Normal",
+        source={"component": "volcano"},
+    )
+    return [job, group, refusal]
+
+
+def proved(told):
+    return {each.kind: each for each in told.would_help if each.proved}
+
+
+@pytest.mark.parametrize(
+    ("gangs", "words"),
+    [
+        (gang("train", 65), "too small"),
+        ([*gang("old", 40, "Running", nodeName="n"), *gang("train", 30)], "too full"),
+    ],
+)
+def test_the_quota_that_volcano_blames_is_the_size_of_the_cluster(gangs, words):
+    told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
+    assert words in told.findings[0].summary
+    assert any(kind.startswith("addNode") for kind in proved(told))
+    assert not any(each.remains for each in told.would_help)
+
+
+def test_without_the_queues_a_remedy_is_neither_tested_nor_refuted():
+    told = answer([NODE, *gang("train", 65)], TRAIN, forks=40)
+    assert {(each.proved, each.remains) for each in told.would_help} == {(False, "")}
+
+
+def test_a_node_that_an_earlier_gang_would_take_is_no_tested_remedy():
+    gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
+    told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
+    assert "add a node like n" not in [each.change for each in proved(told).values()]
+    assert "add nodes with 128 cpu, which also covers 1 job ahead of it" in [
+        each.change for each in told.would_help
+    ]
+
+
+def test_a_raised_capability_covers_the_gangs_ahead():
+    gangs = [
+        *gang("old", 8, "Running", nodeName="n"),
+        *gang("first", 4),
+        *gang("huge", 99),
+        *gang("train", 2),
+    ]
+    told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
+    assert proved(told)["raiseQuota"].after == "14"
+
+
+def test_a_gang_in_the_queue_that_fits_no_node_is_not_waited_for():
+    gangs = [*gang("old", 8, "Inqueue", nodeSelector={"pool": "none"}), *gang("train", 2)]
+    told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
+    assert "Job old cannot start" in told.findings[0].text
+    assert [each.kind for each in told.would_help] == ["raiseQuota", "repairOtherJob", "delete"]
+
+
+def test_a_raised_limit_of_kai_covers_the_gangs_ahead():
+    api = "scheduling.run.ai/v2"
+    objects = [NODE, thing("Queue", "a", api=api, namespace="", spec={"resources": {"cpu": {"limit": 1000}}})]
+    for name in ("first", "train"):
+        member = thing("Pod", f"{name}-0", spec=spec_of({"cpu": "2"}, schedulerName="kai-scheduler"))
+        member["metadata"]["annotations"] = {"pod-group-name": name}
+        objects += (member, thing("PodGroup", name, api=f"{api}alpha2", spec={"minMember": 1, "queue": "a"}))
+    assert proved(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"].after == "4000"
