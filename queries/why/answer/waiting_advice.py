@@ -15,6 +15,7 @@ from ganger.live.jobs.reader import JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.examined import standstills_among
 from ganger.queries.why.checks.controller.parts import metadata_of
 
 _PATIENCE_US: Final = 300 * SECOND
@@ -66,7 +67,12 @@ def _advice(case: Case, main: Finding) -> Iterator[Remedy]:
     if main.status is not Effect.WAITS or main.code not in _WHO_ACTS_NEXT:
         return
     if holders := _lock_holders(case, main):
-        yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *few_of(holders)))
+        stalled = standstills_among(case, [ref for (ref,) in holders])
+        if going := [each for each in holders if each[0] not in stalled]:
+            yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *few_of(going)))
+        for each in stalled.values():
+            if each.inquiry is not None:
+                yield replace(each.inquiry, phrase=("have the holder of the lock corrected: ", *each.clause))
     elif (since := _last_progress(case, main)) and case.now - since > _PATIENCE_US:
         top = case.job.parts[0] if case.job.parts else None
         group = top.declared.kind.group if top and top.declared else ""

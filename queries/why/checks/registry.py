@@ -28,6 +28,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.QUEUE: (
         "kueue.elsewhere",
         "kueue.stops",
+        "kueue.leftover",
         "kueue.turn",
         "kueue.coverage",
         "kueue.limits",
@@ -82,6 +83,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "mount",
         "runtime",
         "crash",
+        "ended_leader",
         "init_waits",
         "under_way",
     ),

@@ -11,6 +11,7 @@ from ganger.domain.kube.wording import number_of, of_its, so_many
 from ganger.live.advising.missing_rights import forbidden_resources
 from ganger.live.jobs.reader import JobPart, is_active
 from ganger.live.jobs.registry import READER_OF
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.checks.check import Check
@@ -135,6 +136,10 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         clauses = [waits, ("Kueue has not resumed it yet",)]
     elif "workloads.kueue.x-k8s.io" in forbidden_resources(case.state):
         clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
+    elif case.has_read(KUEUE_WORKLOAD):
+        clauses = [waits, ("Kueue has created no Workload for it",)]
+        look = "if that lasts, check that Kueue's controller runs, and read its log"
+        remedies = (Remedy(kind="checkController", phrase=(look,)),)
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [

@@ -14,6 +14,7 @@ from ganger.domain.state.queue import LastOutcome
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.queries.why.checks.awaited.node_users import with_node_users
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.empty_nodes import never_fits, never_fits_whole
 from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
@@ -72,7 +73,8 @@ class NoRoom(Check):
         if found.is_used_by_others and status is Effect.BLOCKS:
             found = replace(found, remedies=(*if_policy_gpu(unit), *_for_part_of_gpu(unit)))
         found = _with_followers(unit, found)
-        yield about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
+        found = about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
+        yield with_node_users(case, found, case.job.pending)
 
 
 def _for_part_of_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:

@@ -18,6 +18,7 @@ from ganger.live.advising.unread_objects import lacks_other_namespaces, unread_n
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.queries.why.checks.awaited.node_users import with_node_users
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one, never_fits
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses
@@ -106,7 +107,8 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
         summary = f"there is no room for {_LED}" if plan.is_led else _room_for(opinion)
         found = _room(status, summary, *cause_clauses(told), *_flavors(case))
         group = None if plan.gang and ends_one_by_one(case) else before.group_of(plan.entity.name)
-        yield about_cause(_if_never(found, never_fits(before, plan.pods, group)), told)
+        found = about_cause(_if_never(found, never_fits(before, plan.pods, group)), told)
+        yield with_node_users(case, found, plan.pods) if found.is_blocking else found
 
 
 def _if_never(found: Finding, never: bool) -> Finding:

@@ -15,6 +15,7 @@ from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.queries.why.checks.awaited.kueue_users import with_quota_users
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
 from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
@@ -60,9 +61,8 @@ class QueueLimitsCheck(Check):
         )
         # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
-        yield replace(
-            found_short, never=is_plain and bool(short_flavors) and not found_short.is_used_by_others
-        )
+        never = is_plain and bool(short_flavors) and not found_short.is_used_by_others
+        yield with_quota_users(queued, queue, replace(found_short, never=never))
 
 
 def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:

@@ -6,6 +6,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.examined import behind
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.changes import other_queues, policy
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
@@ -30,7 +31,8 @@ class QueueTurnCheck(Check):
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
-            yield kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=True)
+            found = kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=True)
+            yield behind(case, found, queued.job_of(ahead))
         for key in queued.admission.blocked_by[:_NAMED]:
             head = queued.objects.workloads[key]
             name = queued.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
@@ -48,7 +50,8 @@ class QueueTurnCheck(Check):
                 policy(name, "queueingStrategy", "BestEffortFIFO"),
                 policy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
-            yield kueue_finding(queued, "borrowingBlocked", clauses, remedies, is_used_by_others=True)
+            found = kueue_finding(queued, "borrowingBlocked", clauses, remedies, is_used_by_others=True)
+            yield behind(case, found, queued.job_of(key))
 
 
 CHECK = QueueTurnCheck()
