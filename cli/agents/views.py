@@ -21,6 +21,7 @@ from ganger.queries.why.answer.headline import (
     remedies_of,
     state_of_job,
     warnings_beside,
+    what_was_not_tried,
     why_no_help,
 )
 from ganger.replay.comparing.affected_jobs import JobDifference
@@ -57,6 +58,8 @@ def _limits(told: Explanation) -> Iterator[str]:
         yield f"Would help: {why_no_help(told)}"
     elif told.would_help_cut_off:
         yield "The search for more changes that would help reached its limit"
+    if left := what_was_not_tried(told):
+        yield f"Changes that were {left}"
 
 
 def pending_job(each: UnstartedJob) -> Fields:

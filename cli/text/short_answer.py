@@ -21,6 +21,7 @@ from ganger.queries.why.answer.headline import (
     remedies_of,
     result_of,
     warnings_beside,
+    what_was_not_tried,
     why_no_help,
 )
 
@@ -107,33 +108,37 @@ def add_remedies(
     remedies, shown = remedies_of(answer), 0
     policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in _remedy(each)]
     first_to_stop = next((each for each in remedies if each.loses), None)  # it names who has the room
+    limit = _limit_of_search(answer, is_whole=is_whole)
     for remedy in remedies:
         if shown and remedy.kind == USE_POLICY:
             continue
         lines = list(_remedy(remedy))
-        length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + answer.would_help_cut_off
+        length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + len(limit)
         length += len(policy) if shown else 0
         is_spare = shown >= _MOST_REMEDIES and remedy is not first_to_stop
         if not is_whole and (is_spare or length > USUAL_LINES):
             if shown:
                 break  # a later remedy does more harm, so it does not take the place of this one
             if must_fit:
-                lines = _without_commands(
-                    remedy, USUAL_LINES - len(page.lines) - 1 - answer.would_help_cut_off
-                )
+                lines = _without_commands(remedy, USUAL_LINES - len(page.lines) - 1 - len(limit))
         page.passage("" if shown else "Would help", lines)
         shown += 1
-    if policy and (
-        is_whole or (shown and len(page.lines) + len(policy) + 1 + answer.would_help_cut_off <= USUAL_LINES)
-    ):
+    if policy and (is_whole or (shown and len(page.lines) + len(policy) + 1 + len(limit) <= USUAL_LINES)):
         page.passage("", policy)
         shown += 1
     if not remedies:
         none = why_no_help(answer) if searched else "not searched for, since --deadline is 0"
         page.passage("Would help", wrapped(none, _WIDTH, None if is_whole else 3))
-    if answer.would_help_cut_off:
-        page.labelled("", "the search for more reached its limit; --deadline extends it")
+    page.passage("", limit)
     return len(remedies) - shown
+
+
+def _limit_of_search(answer: Explanation, *, is_whole: bool) -> list[str]:
+    if not answer.would_help_cut_off:
+        return []
+    left = what_was_not_tried(answer)
+    named = wrapped(left, _WIDTH, None if is_whole else 1) if left else []
+    return ["the search for more reached its limit; --deadline extends it", *named]
 
 
 def _remedy(remedy: HelpfulChange) -> Iterable[str]:

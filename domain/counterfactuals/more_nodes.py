@@ -1,7 +1,8 @@
 """Add nodes like existing ones or, if none of those is enough, one node that fits."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from copy import deepcopy
 from functools import partial
 from itertools import count, islice
 
@@ -12,7 +13,7 @@ from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS, quantity_of
@@ -22,7 +23,10 @@ from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.volumes.topology import ZONE
 
 _MOST = 128
-"""No more nodes than that are added."""
+"""The smallest number of nodes is searched up to this."""
+
+_MOST_TESTED = 5_000
+"""The size of the largest cluster that Kubernetes supports. More nodes than that are not added."""
 
 _KINDS = 8
 
@@ -32,11 +36,27 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
 
     If no kind is enough, and a Pod does not fit any kind, add one node with capacity for all waiting Pods.
     """
+    models = list(islice(_models(context), _KINDS))
+    if context.rivals.is_simulated or not context.rivals.demands:
+        made = _fewest(context, prover, models) or _for_all_rivals(context, prover, models)
+    else:
+        made = _for_all_rivals(context, prover, models) or _fewest(context, prover, models)
+    if made is None and prover.was_contested:
+        made = _doubled(context, prover, models)
+    if made is None and _lacks_a_kind(context):
+        made = prover.prove(_fitting_node(context))
+    if made is None and context.claims.any_volumes:
+        made = _in_other_zone(context, prover)
+    if made is not None:
+        yield made
+
+
+def _fewest(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
+    """The fewest nodes, found by trials. Behind a long line, only as many as the job has Pods are tried."""
     best: tuple[int, Remedy] | None = None
-    queued = (context.state.waiting_pods(name).pending for name in context.state.queue.entities)
-    for_all = min(sum(map(len, queued)), _MOST)
+    for_all = 0 if context.rivals.is_long else min(context.rivals.pods + len(context.waiting), _MOST)
     taken: set[tuple[object, ...]] = set()
-    for model in islice(_models(context), _KINDS):
+    for model in models:
         if taken and _use_for_others(context, model) in taken:
             continue
         guess, add = context.shortfall.nodes_like(model), partial(_add, context, model)
@@ -46,13 +66,37 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
             best = prover.least(best[0] - 1, add, guess=guess) or best
         if best is None and prover.outnumbered:
             taken.add(_use_for_others(context, model))
-    made = None if best is None else best[1]
-    if made is None and _lacks_a_kind(context):
-        made = prover.prove(_fitting_node(context))
-    if made is None and context.claims.any_volumes:
-        made = _in_other_zone(context, prover)
-    if made is not None:
-        yield made
+    return None if best is None else best[1]
+
+
+def _for_all_rivals(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
+    """As many nodes as leave room for the job in any order of its rivals. One trial confirms the count."""
+    if not context.rivalry.can_count:
+        return None
+    counted = ((context.rivalry.nodes_needed(_as_new(context, model)), model) for model in models)
+    for number, model in sorted(((n, model) for n, model in counted if n), key=lambda each: each[0]):
+        if number > _MOST_TESTED:
+            return None
+        if (proved := prover.prove(_add(context, model, number))) is not None:
+            return proved
+    return None
+
+
+def _doubled(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
+    """Where counting cannot tell: twice as many nodes in each trial, for as long as rivals take them."""
+    most = min(context.rivals.pods + len(context.to_place), _MOST_TESTED)
+    for model in models[:1] if context.rivals.is_long or most > _MOST else ():
+        number = len(context.to_place)
+        while number < most:
+            number = min(2 * number, most)
+            if (proved := prover.prove(_add(context, model, number))) is not None:
+                return proved
+    return None
+
+
+def _as_new(context: SearchContext, model: str) -> NodeFacts:
+    become_new_node(f"{model}-new", "", node := deepcopy(context.stored("Node", model)))
+    return node_facts(node)
 
 
 def _use_for_others(context: SearchContext, model: str) -> tuple[object, ...]:
@@ -81,17 +125,24 @@ def _in_other_zone(context: SearchContext, prover: Prover) -> Remedy | None:
 def _models(context: SearchContext) -> Iterator[str]:
     """One node of each kind on which a waiting Pod would fit if the node were empty.
 
-    Nodes which could serve its volumes and devices come first.
+    Nodes which could serve its volumes and devices come first. Those that it may not use come last: they help
+    only together with another change.
     """
     serves = context.claims.could_be_served_on
     kinds: set[tuple[object, ...]] = set()
+    unusable: list[str] = []
     for name in sorted(context.state.node_records, key=lambda node: (not serves(node), node)):
         facts = context.state.nodes.facts(name)
         kind = _kind(facts), NodeDrivers(context, name).kind
-        if kind not in kinds:
-            kinds.add(kind)
-            if any(_is_enough(context, facts, shape) for shape in context.shapes):
+        if kind not in kinds and any(_is_enough(context, facts, shape) for shape in context.shapes):
+            if context.rivalry.may_use(
+                _as_new(context, name) if facts.taints or facts.unschedulable else facts
+            ):
                 yield name
+            else:
+                unusable.append(name)
+        kinds.add(kind)
+    yield from unusable
 
 
 def _lacks_a_kind(context: SearchContext) -> bool:

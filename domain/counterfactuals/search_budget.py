@@ -45,9 +45,9 @@ class SearchBudget:
         if self._stop():
             raise CutOff
 
-    def spend(self) -> None:
-        """Use one decision. Raises CutOff if none is left."""
+    def spend(self, decisions: int = 1) -> None:
+        """Use so many decisions. Raises CutOff if none is left."""
         assert self._left is not None, "it does not know the size of the cluster"
         if self._left <= 0 or self._stop():
             raise CutOff
-        self._left -= 1
+        self._left -= decisions

@@ -7,6 +7,7 @@ from functools import cached_property
 from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
 from ganger.domain.counterfactuals.protected_pods import ProtectedPods
+from ganger.domain.counterfactuals.rivals import Rivalry, Rivals
 from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
@@ -19,7 +20,7 @@ from ganger.domain.state.state import State
 
 @dataclass(frozen=True)
 class SearchContext:
-    """A State, the entity in it that waits, and the manifests of its objects.
+    """A State, the entity in it that waits, its rivals, and the manifests of its objects.
 
     `stored` returns the object of a kind and key as admission sees it, and `workload_of` what has made a Pod:
     `Job/default/llama`. `imposed` are the entries that a queue puts into the nodeSelector of the Pods.
@@ -27,6 +28,7 @@ class SearchContext:
 
     state: State
     entity: Entity
+    rivals: Rivals
     stored: Callable[[str, str], Manifest]
     workload_of: Callable[[Pod], str | None]
     imposed: Collection[tuple[str, str]] = ()
@@ -48,6 +50,10 @@ class SearchContext:
         if root is not None and root.kind == POD_GROUP:
             needed = root.min_count - len(self.state.members_of(root.key).bound)
         return RoomShortfall(self.state, self.to_place, needed, None if root is None else root.topology_key)
+
+    @cached_property
+    def rivalry(self) -> Rivalry:
+        return Rivalry(self.state, self.entity, self.rivals)
 
     @cached_property
     def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:

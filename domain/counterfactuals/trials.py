@@ -58,6 +58,11 @@ class Prover:
         self.outnumbered = False
         self.not_helpful: list[Remedy] = []
 
+    @property
+    def was_contested(self) -> bool:
+        """Whether other jobs took the room in one of its trials."""
+        return self._contested > 0
+
     def prove(self, candidate: Remedy) -> Remedy | None:
         """`candidate`, if the object starts with it."""
         proved = self._proved(candidate)

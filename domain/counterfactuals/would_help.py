@@ -1,8 +1,8 @@
 """Searches changes that would help, cheapest first. Each result was tested on a fork."""
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from itertools import combinations
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -54,6 +54,16 @@ _RECREATING: tuple[Finder, ...] = (
 )
 """Changes for which the object is created again."""
 
+_NAMES: dict[Finder, str] = {
+    add_nodes: "more nodes",
+    lower_minimum: "fewer Pods",
+    remove_others: "deleting other jobs",
+    lower_requests: "smaller requests",
+    loosen: "fewer constraints",
+    raise_priority: "a higher priority",
+}
+"""The changes that an answer names if the search has ended before them. They can apply to any job."""
+
 _ENOUGH = 4
 """With so many other changes, none is searched that recreates the object."""
 
@@ -65,40 +75,30 @@ _MOST_PAIRS = 3
 
 
 class HelpfulChanges(NamedTuple):
-    """The changes that would help, cheapest first; `cut_off`: the search ended before all were tried."""
+    """The changes that would help, and the names of those that were `not_tried` when the budget ended."""
 
     changes: tuple[Remedy, ...] = ()
-    cut_off: bool = False
+    not_tried: tuple[str, ...] = ()
+
+    @property
+    def cut_off(self) -> bool:
+        return bool(self.not_tried)
 
 
-def what_helps(
-    state: State,
-    kind: str,
-    key: str,
-    *,
-    stored: Callable[[str, str], Mapping[str, Any]],
-    workload_of: Callable[[Pod], str | None],
-    fork: TrialFork,
-    imposed: Collection[tuple[str, str]] = (),
-) -> HelpfulChanges:
-    """Changes that would start the object of `kind` and `key`, which waits in `state`.
+def what_helps(context: SearchContext, fork: TrialFork, *, only_nodes: bool = False) -> HelpfulChanges:
+    """Changes that would start the entity that waits; none if it will start anyway.
 
-    None for an object that does not wait, or that will start anyway. `stored` returns manifests as admission
-    sees them, and `workload_of` what has made a Pod; `fork` tests edits, and is first called without any.
-    `imposed` are the entries that a queue puts into the nodeSelector of the Pods.
+    `fork` tests edits, and is first called without any.
     """
-    entity = waiting_entity(state, kind, key)
-    if entity is None:
-        return HelpfulChanges()
-    context = SearchContext(state, entity, lambda of, name: dict(stored(of, name)), workload_of, imposed)
     found: list[Remedy] = []
+    left = dict(_NAMES)
     try:
-        for proved in _search(context, fork):
+        for proved in _search(context, fork, left, only_nodes=only_nodes):
             found.append(proved)
             if len(found) == MOST:
                 break
     except CutOff:
-        return HelpfulChanges(tuple(found), cut_off=True)
+        return HelpfulChanges(tuple(found), tuple(left.values()) or ("pairs of changes",))
     return HelpfulChanges(tuple(found))
 
 
@@ -110,32 +110,39 @@ def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
     return None if pod is None or pod.deletion is not None else state.entity_of(pod)
 
 
-def _search(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
+def _search(
+    context: SearchContext, fork: TrialFork, left: dict[Finder, str], *, only_nodes: bool
+) -> Iterator[Remedy]:
     if not context.waiting or fork(()).started:
         return
-    if context.entity.gate is None:
-        yield from _changes(context, fork)
+    if only_nodes:
+        yield from add_nodes(context, Prover(fork))
+    elif context.entity.gate is None:
+        yield from _changes(context, fork, left)
     else:
         yield from _releases(context, fork)
 
 
-def _changes(context: SearchContext, fork: TrialFork) -> Iterator[Remedy]:
-    """Changes that start a refused entity.
+def _changes(context: SearchContext, fork: TrialFork, left: dict[Finder, str]) -> Iterator[Remedy]:
+    """Changes that start a refused entity. Each finder that has finished is removed from `left`.
 
     If no small change is enough, several small ones together come before the large ones. If nothing is
-    enough, pairs are tried.
+    enough, pairs are tried. Behind a long line the budget may end early, so new nodes are searched first.
     """
     not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[str] = set()
-    for find in (correct_selector, *_SMALL, clear_nodes, *_LARGE, *_RECREATING):
+    first = (add_nodes,) if context.rivals.is_long else ()
+    for find in dict.fromkeys((*first, correct_selector, *_SMALL, clear_nodes, *_LARGE, *_RECREATING)):
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH:
             return
-        if (find is clear_nodes and kinds) or (find is remove_others and _DELETE in kinds):
+        if (find is clear_nodes and kinds - {"addNodes"}) or (find is remove_others and _DELETE in kinds):
+            left.pop(find, None)
             continue  # a smaller change of this kind was found
         prover = Prover(fork)
         for proved in find(context, prover):
             kinds.add(proved.kind)
             yield proved
+        left.pop(find, None)
         if find is not clear_nodes:
             not_helpful += [(find, candidate) for candidate in prover.not_helpful]
     if not kinds:

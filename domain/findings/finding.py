@@ -1,6 +1,7 @@
 """A finding: what keeps a job from starting at one stage of its way, and what would lift that."""
 
 import enum
+from typing import Final
 
 import msgspec
 
@@ -75,6 +76,10 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     pods: int
     gpus: int
     run_seconds: int
+
+
+WAIT_FOR_RETRY: Final = "waitForRetry"
+"""The only kind of remedy that is tested without edits: on a copy, a queue decides anew."""
 
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):

@@ -3,7 +3,8 @@
 Pod sets choose in their order, one flavor for each resource group, and no choice is revised.
 """
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TypeAlias
 
@@ -59,11 +60,27 @@ class FlavorSearch:
                 break
         return choice
 
-    def _serve(self, choice: FlavorChoice, pod_set: KueuePodSet, resume: Resume) -> None:
-        count = choice.counts[pod_set.name]
+    def request_in(self, preferred: Collection[str]) -> Counter[Pair]:
+        """What the Workload requests, in `preferred` flavors or else in the first that suit its Pods."""
+        total: Counter[Pair] = Counter()
+        known = self._draft.objects.flavors
+        for pod_set in self._workload.pod_sets:
+            requests = self._requests(pod_set, pod_set.count)
+            for group in self._queue.groups:
+                asked = {name: requests[name] for name in group.resources if name in requests}
+                suited = (name for name in group.flavors if not self._ruled_out(pod_set, known[name], asked))
+                if flavor := min(suited, key=lambda name: name not in preferred, default=None):
+                    total.update({Pair(flavor, name): amount for name, amount in asked.items()})
+        return total
+
+    def _requests(self, pod_set: KueuePodSet, count: int) -> dict[str, int]:
         requests = {name: amount * count for name, amount in pod_set.requests.items()}
         if "pods" in self._covered:
             requests["pods"] = count
+        return requests
+
+    def _serve(self, choice: FlavorChoice, pod_set: KueuePodSet, resume: Resume) -> None:
+        requests = self._requests(pod_set, choice.counts[pod_set.name])
         choice.uncovered = tuple(
             sorted(name for name, n in requests.items() if n and name not in self._covered)
         )

@@ -55,14 +55,14 @@ class CapacityBound:
         if not len(domains):
             return False
         by_domain = (
-            np.minimum(domains.sums(self._by_node(shape, demand)), count) for shape, count in demand.counts
+            np.minimum(domains.sums(self.by_node(shape, demand)), count) for shape, count in demand.counts
         )
         return bool(np.max(sum(by_domain)) >= demand.needed)
 
     def total(self, shape: PodShape, demand: Demand) -> int:
-        return int(self._by_node(shape, demand).sum())
+        return int(self.by_node(shape, demand).sum())
 
-    def _by_node(self, shape: PodShape, demand: Demand) -> Numbers:
+    def by_node(self, shape: PodShape, demand: Demand) -> Numbers:
         """The bound for each of the N nodes: shape (N,)."""
         key = shape, demand.scheduler, demand.priority
         found = self._counts.get(key)

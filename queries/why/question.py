@@ -22,6 +22,7 @@ from ganger.queries.why.answer.concluding import conclusions_of
 from ganger.queries.why.answer.conclusions import Conclusions, Status, explanation_of
 from ganger.queries.why.answer.explanation import AppliedRules, Explanation
 from ganger.queries.why.answer.status import first_of
+from ganger.queries.why.answer.turn import with_turn
 from ganger.queries.why.answer.waiting_advice import with_waiting_advice
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.runner import findings_of
@@ -140,7 +141,7 @@ def _checked(case: Case, budget: _Budget = None) -> Conclusions:
     findings = with_waiting_advice(case, found.findings)
     if budget is not None and not found.plugin_error:
         findings = with_next_steps(case, findings)
-    return conclusions_of(case, found._replace(findings=findings))
+    return conclusions_of(case, found._replace(findings=with_turn(case, findings)))
 
 
 def _about_job(case: Case, budget: _Budget) -> Conclusions:

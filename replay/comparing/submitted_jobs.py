@@ -20,7 +20,7 @@ from ganger.live.queues.kueue.job_workloads import queue_named_by
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.why.case.planned_pods import created_pods
 from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.remedies.proving import doubts_placement
+from ganger.queries.why.remedies.judging import doubts_placement
 from ganger.queries.why.trial.queue_placing import QueuePlacing
 from ganger.queries.why.trial.read_edits import declared_for, read_edit, ref_of
 from ganger.queries.why.trial.trial import Trial

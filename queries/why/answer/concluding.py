@@ -46,7 +46,7 @@ def conclusions_of(case: Case, found: Remedied) -> Conclusions:
         findings=told,
         warnings=() if started or not case.level else case.once(warnings_about),
         remedies=found.remedies or (told[0].remedies if told[:1] != list(findings[:1]) else ()),
-        is_cut_off=found.cut_off,
+        not_tried=found.not_tried,
         plugin_error=found.plugin_error,
         job=None if case.ref.kind in SCHEDULED_KINDS else counts_of(case),
         started=started,

@@ -68,7 +68,7 @@ class Comparison:
 
 @dataclass(frozen=True)
 class Conclusions:
-    """`findings` begin with the headline. `is_cut_off`: the search for `remedies` ended at its limit.
+    """`findings` begin with the headline. `not_tried` is what the search for `remedies` left at its limit.
 
     `before` is the last wait of what is deleted.
     """
@@ -78,7 +78,7 @@ class Conclusions:
     findings: Sequence[Finding] = ()
     warnings: Sequence[Warned] = ()
     remedies: Sequence[Remedy] = ()
-    is_cut_off: bool = False
+    not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
     job: JobCounts | None = None
     started: bool | None = None
@@ -118,7 +118,8 @@ def explanation_of(
         findings=tuple(shown_finding(each, audience) for each in concluded.findings),
         warnings=shown_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
         would_help=helpful_changes(concluded.remedies, audience),
-        would_help_cut_off=concluded.is_cut_off,
+        would_help_cut_off=bool(concluded.not_tried),
+        would_help_not_tried=concluded.not_tried or UNSET,
         plugin_error=concluded.plugin_error or found.plugin_error or UNSET,
         admission=_shown_admission(concluded.admission, audience),
         before=None if concluded.before is None else explanation_of(concluded.before, audience),

@@ -135,8 +135,8 @@ class Explanation(Brief, frozen=True, kw_only=True):
     fit. `lean`: the tree would have started with `siblings: lean`. `proof` is `infeasible` if no placement
     exists, for the reason `proof_by`, else `notFound`; None if nothing was refused. `missed` is a placement
     that exists but that the scheduler did not find. `would_help` are changes that would start the object,
-    cheapest first; `would_help_cut_off`: there may be more. With `plugin_error` there are none: a plugin of
-    another package cannot be used.
+    cheapest first; `would_help_cut_off`: there may be more, among them `would_help_not_tried`. With
+    `plugin_error` there are none: a plugin of another package cannot be used.
 
     `not_repeated` says why details are missing that need the attempt to be repeated: other rules made it.
     `looks` is there from level 2 on. `evicted` says which entity preempted the object. `capacity` is that of
@@ -180,6 +180,7 @@ class Explanation(Brief, frozen=True, kw_only=True):
     missed: tuple[PodPlacement, ...] = ()
     would_help: tuple[HelpfulChange, ...] = ()
     would_help_cut_off: bool = False
+    would_help_not_tried: tuple[str, ...] | UnsetType = UNSET
     plugin_error: str | UnsetType = UNSET
     not_repeated: str | UnsetType = UNSET
     bound: tuple[OnNode, ...] = ()

@@ -169,6 +169,11 @@ def why_no_help(answer: Explanation) -> str:
     return "nothing was found"
 
 
+def what_was_not_tried(answer: Explanation) -> str:
+    """The changes that the search had left at its limit; empty if it tried all."""
+    return f"not tried: {', '.join(names)}" if (names := answer.would_help_not_tried) else ""
+
+
 def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
     """What other programs said, each message once, with ganger's opinion of it, which may be empty."""
     said = [(each.said, each.agrees, each.status) for each in findings_to_tell(answer) if each.said]

@@ -1,32 +1,42 @@
 """Tests the remedies that checks propose, and adds those of the search for the scheduling stage."""
 
 from collections.abc import Callable, Iterator, Sequence
-from typing import NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import least_harm_first
-from ganger.domain.findings.phrase import Ref
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.remedies.judging import among_rivals, judged, left_in, tested
 from ganger.queries.why.remedies.other_schedulers import drops_unjudged, within_its_queue
 from ganger.queries.why.remedies.side_effects import with_side_effects
-from ganger.queries.why.trial.deadlines import interrupted_by
+
+_OF_QUOTA: Final = (
+    "queue.quotaExceeded",
+    "queue.behindAnother",
+    "queue.borrowingBlocked",
+    "queue.topology",
+    "queue.overLimit",
+    "creation.quotaExceeded",
+)
+"""The causes before the scheduling stage that more quota or more nodes can lift."""
+
+_MORE: Final = frozenset(("raiseQuota", "addNodes"))
 
 
 class Remedied(NamedTuple):
-    """`findings` with tested remedies. `cut_off`: the budget ended before all was tried.
+    """`findings` with tested remedies. `not_tried` names the changes that were left when the budget ended.
 
     With a `plugin_error`, none was tested: a plugin of another package cannot be used.
     """
 
     findings: list[Finding]
-    cut_off: bool = False
+    not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
 
     @property
@@ -61,22 +71,17 @@ def with_remedies(
         return Remedied(list(findings), plugin_error=str(error))
 
 
-def doubts_placement(finding: Finding) -> bool:
-    """Whether `finding` says that ganger cannot tell if the Pods get nodes."""
-    is_unknown = finding.status is Effect.UNKNOWN and not finding.is_about_unread
-    return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == "queue.notJudged")
-
-
 class _RemedyTests:
     def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
         self._case, self._findings, self._budget = case, list(findings), budget
-        self._cut_off = False
+        self._not_tried: dict[str, None] = {}
 
     def run(self) -> Remedied:
         findings = [
             _without_useless(replace(each, remedies=tuple(map(self._tested, each.remedies))))
             for each in self._findings
         ]
+        findings = self._with_quota_and_nodes(findings)
         index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
         if index is not None:
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
@@ -86,7 +91,25 @@ class _RemedyTests:
         findings = list(map(self._with_side_effects, findings))
         if lacks_other_namespaces(self._case.state, for_certain=True):  # their Pods may have the room
             findings = list(map(_without_proof, findings))
-        return Remedied(findings, self._cut_off)
+        return Remedied(findings, tuple(self._not_tried))
+
+    def _with_quota_and_nodes(self, findings: list[Finding]) -> list[Finding]:
+        """If the job lacks quota, and no raise that a check has proposed is enough by itself."""
+        cause = next((each for each in findings if _needs_more(each)), None)
+        if cause is None or any(_is_enough_more(each) for finding in findings for each in finding.remedies):
+            return findings
+        from ganger.queries.why.remedies.across_stages import quota_and_nodes
+
+        try:
+            whole = quota_and_nodes(self._case, self._findings, self._budget)
+        except CutOff:
+            self._not_tried["more quota with more nodes"] = None
+            return findings
+        if whole is None:
+            return findings
+        return [
+            replace(each, remedies=(*each.remedies, whole)) if each is cause else each for each in findings
+        ]
 
     def _with_side_effects(self, finding: Finding) -> Finding:
         kept = (each for each in finding.remedies if not drops_unjudged(self._case, each))
@@ -94,53 +117,29 @@ class _RemedyTests:
         return replace(finding, remedies=tuple(each for each in remedies if each is not None))
 
     def _tested(self, remedy: Remedy) -> Remedy:
-        if not remedy.edits:
+        if not remedy.edits and remedy.kind != WAIT_FOR_RETRY:
             return remedy
         try:
-            self._budget.spend()
-            with interrupted_by(self._budget):
-                after = self._case.after(remedy.edits)
-                return (
-                    remedy if after is None else _with_victims(_judged(remedy, self._left_in(after)), after)
-                )
+            return tested(self._case, self._findings, remedy, self._budget)
         except CutOff:
-            self._cut_off = True
+            self._not_tried["tests of the other changes"] = None
             return remedy
 
-    def _left_in(self, after: Case) -> list[Finding]:
-        """What the checks find on a copy, but for the lack of the Pods which its controller would now make.
-
-        A copy makes all Pods of a changed template at once. Their operator does not, so a circle stays.
-        """
-        if after.job.missing:
-            return [each for each in findings_of(after) if each.code != "scheduling.minimum"]
-        return [*(each for each in self._findings if each.code == "controller.circle"), *findings_of(after)]
-
     def _searched(self) -> Iterator[Remedy]:
-        from ganger.queries.why.case.planned_pods import is_about_job, planned, selected_by_queue
-        from ganger.queries.why.remedies.help_search import help_on, preempting_others
         from ganger.queries.why.remedies.job_remedies import only_bound_pods, remedy_of
-        from ganger.queries.why.trial.published_holds import under_published_policy
+        from ganger.queries.why.remedies.job_search import JobSearch
 
-        case, plan = self._case, planned(self._case)
-        if plan.entity is None:
+        search = JobSearch(self._case, self._budget)
+        if not search.lacks_nodes:
             return
-        own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
-        goal = Ref.of(plan.entity.name) if own else case.ref
-        trial = under_published_policy(plan.trial, plan.entity)
-        if case.state.observed is not None and plan.entity.gate is None:
-            attempt = trial.decide(trial.state.queue.entities[plan.entity.name]).attempt
-            if attempt.outcome == "scheduled":
-                return
-            trial.assume([attempt])  # so it waits for what ganger finds, not for what another scheduler said
-            if case.state.schedules and attempt.outcome == "unschedulable":
-                try:
-                    if (flag := preempting_others(trial, goal.kind, goal.key, self._budget)) is not None:
-                        yield self._through_other_stages(flag, is_job=bool(own))
-                except CutOff:
-                    self._cut_off = True
-        found = help_on(trial, goal.kind, goal.key, self._budget, job=own, imposed=selected_by_queue(case))
-        self._cut_off |= found.cut_off
+        case, plan, own = self._case, search.plan, search.own
+        try:
+            if (flag := search.preempting_others()) is not None:
+                yield self._through_other_stages(flag, is_job=bool(own))
+        except CutOff:
+            self._not_tried["--preempt-others"] = None
+        found = search.all_changes()
+        self._not_tried |= dict.fromkeys(found.not_tried)
         for tried in found.changes:
             if own.isdisjoint(tried.evicts) and (remedy := remedy_of(case, plan, tried)) is not None:
                 yield self._through_other_stages(remedy, is_job=bool(own))
@@ -161,21 +160,25 @@ class _RemedyTests:
         needs_checks |= unit is not None and unit.dry_run.has_own_rules
         after = self._case.after(remedy.edits) if needs_checks else None
         if after is None:
-            return replace(_judged(remedy, others), remains=())
-        left = self._left_in(after)
+            return replace(judged(remedy, others), remains=())
+        left = left_in(after, self._findings)
         if remedy.evicts:  # no check waits for the victims to end
             left = [each for each in left if each.stage is not Stage.SCHEDULING]
-        return _judged(remedy, left)
+        remedy = judged(remedy, left)
+        return remedy if queued_workload(after) is None else among_rivals(remedy, after)  # it may admit more
 
 
-def _with_victims(remedy: Remedy, after: Case) -> Remedy:
-    """`remedy`, which says whom Kueue would preempt `after` it."""
-    if (queued := queued_workload(after)) is None or not queued.victims:
-        return remedy
-    from ganger.queries.why.remedies.job_remedies import with_victims
+def _needs_more(finding: Finding) -> bool:
+    """Whether the job lacks quota, or is about to get quota and would then lack nodes."""
+    if any(each.kind == WAIT_FOR_RETRY and each.remains for each in finding.remedies):
+        return True
+    return finding.code in _OF_QUOTA and finding.needs_change
 
-    pods = (pod.key for each in queued.admission.victims for pod in queued.pods_of(each.workload))
-    return with_victims(after, replace(remedy, evicts=tuple(pods)), queued.victims)
+
+def _is_enough_more(remedy: Remedy) -> bool:
+    """Whether `remedy` only adds quota or nodes, stops no Pod, and no test speaks against it."""
+    is_harmless = _MORE.issuperset(remedy.kind.split("+")) and not remedy.evicts
+    return is_harmless and bool(remedy.edits) and not remedy.remains
 
 
 def _without_useless(finding: Finding) -> Finding:
@@ -193,13 +196,3 @@ def _is_for_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == ("scheduling.minimum", Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.is_blocking)
-
-
-def _judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
-    """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit.
-
-    No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
-    """
-    blocking = [each for each in left if each.needs_change]
-    remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
-    return replace(remedy, proved=not (blocking or any(map(doubts_placement, left))), remains=remains)

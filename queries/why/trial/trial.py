@@ -113,6 +113,14 @@ class Trial:
         self._append(batch.payloads)
         return plain
 
+    def with_only(self, name: str) -> "Trial":
+        """Try no entity but `name`, unless a later change wakes another one. Returns this Trial."""
+        queue = self._own_state().queue
+        for other in queue.entities:
+            if other != name:
+                queue.set_aside(other)
+        return self
+
     def decide(self, entity: Entity) -> Decision:
         """Try `entity` of `state`, which nothing gates. Nothing changes.
 

@@ -3,17 +3,19 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Ref, few_of
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.quota.admission import admit
-from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade
+from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade, Settlement
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
+from ganger.domain.quota.settle import settle
+from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.jobs.makers import Makers
@@ -24,9 +26,13 @@ from ganger.live.queues.kueue.job_workloads import workload_of
 from ganger.live.queues.kueue.reading import kueue_reading, quota_objects
 from ganger.live.queues.kueue.topology import TopologyRoom
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
+from ganger.live.read_kinds.objects import object_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
+
+_RETRY_US: Final = 11 * SECOND
+"""Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""
 
 
 @dataclass(frozen=True)
@@ -57,6 +63,16 @@ class QueuedWorkload:
         return Admission(
             outcome="unknown" if is_open else "waits", cluster_queue=found.cluster_queue, stops=stops
         )
+
+    @cached_property
+    def with_own(self) -> QuotaObjects:
+        """`objects` with `workload` in place of the stored Workload."""
+        return replace(self.objects, workloads={**self.objects.workloads, self.workload.key: self.workload})
+
+    @cached_property
+    def settlement(self) -> Settlement:
+        """What Kueue would do now with all Workloads."""
+        return settle(self.with_own, self.room.fits)
 
     def would_pass(self, **changed: Any) -> bool:
         """Whether the Workload would get quota with these fields."""
@@ -108,7 +124,27 @@ class QueuedWorkload:
         found = self.admission
         if found.outcome not in ("admitted", "preempts") or self.said is None or self.workload.evicted:
             return False
-        return not any(self.objects.workloads[each.workload].evicted for each in found.victims)
+        is_preempting = any(self.objects.workloads[each.workload].evicted for each in found.victims)
+        return not (is_preempting or self.awaits_retry)
+
+    @cached_property
+    def awaits_retry(self) -> bool:
+        """Whether quota of its cohort was given back so recently that Kueue may not have tried it again."""
+        if self.queue is None or (said := self.said) is None:
+            return False
+        since = max(said.since, self.case.now - _RETRY_US) // SECOND * SECOND
+        for key, other in self.objects.workloads.items():
+            if (other.finished or other.evicted) and self.shares_quota_with(other):
+                manifest = object_of(self.case.state, KUEUE_WORKLOAD, key) or {}
+                ended = condition_of(manifest, "Finished" if other.finished else "QuotaReserved")
+                if "lastTransitionTime" in ended and self._time_of(ended) >= since:
+                    return True
+        return False
+
+    def shares_quota_with(self, other: KueueWorkload) -> bool:
+        """Whether `other` is in the same ClusterQueue, or in the same tree of cohorts."""
+        own, theirs = self.queue, queue_of(self.objects, other)
+        return bool(own and theirs and self.tree.path(own.node)[-1] == self.tree.path(theirs.node)[-1])
 
     def nodes_of(self, flavor: str) -> list[NodeFacts]:
         """The nodes with the nodeLabels of `flavor`."""

@@ -6,6 +6,7 @@ help one job if it covers all jobs that wait.
 
 from collections.abc import Mapping
 from dataclasses import replace
+from itertools import islice
 from typing import Final, NamedTuple
 
 from ganger.domain.creation.containers import Json
@@ -37,18 +38,19 @@ def demands_of(case: Case, quotas: Mapping[str, Json]) -> list[Demand]:
 
 
 def rivals_of(case: Case, quotas: Mapping[str, Json]) -> QuotaRivals:
-    """The other jobs whose controllers try to create Pods now."""
+    jobs = case.once(jobs_that_create_pods)
+    return QuotaRivals([demands_of(each, quotas) for each in jobs[:MOST_RIVALS]], len(jobs) > MOST_RIVALS)
+
+
+def jobs_that_create_pods(case: Case) -> list[Case]:
+    """The other jobs whose controllers try to create Pods now; at most one more than MOST_RIVALS."""
     own = {part.ref for part in case.job.parts}
-    demands: list[list[Demand]] = []
-    for ref in all_jobs(case.cluster, case.state, case.ref.namespace) if examines_others(case) else ():
-        other = replace(case, ref=ref, level=0)
-        is_other = own.isdisjoint(part.ref for part in other.job.parts)
-        if (
-            is_other
-            and other.job.missing
-            and not is_held_before(other, next(iter(to_create(other).refusals), None))
-        ):
-            if len(demands) == MOST_RIVALS:
-                return QuotaRivals(demands, is_cut_off=True)
-            demands.append(demands_of(other, quotas))
-    return QuotaRivals(demands)
+
+    def creates_pods(other: Case) -> bool:
+        if not other.job.missing or not own.isdisjoint(part.ref for part in other.job.parts):
+            return False
+        return not is_held_before(other, next(iter(to_create(other).refusals), None))
+
+    refs = all_jobs(case.cluster, case.state, case.ref.namespace) if examines_others(case) else ()
+    others = (replace(case, ref=ref, level=0) for ref in refs)
+    return list(islice(filter(creates_pods, others), MOST_RIVALS + 1))

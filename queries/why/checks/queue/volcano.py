@@ -113,15 +113,9 @@ class VolcanoQueueCheck(GangQueueCheck):
         if over.rule == CAPABILITY:
             overruns = capability_overruns(tree, with_ahead) if examines_others(case) else [over]
             yield covering(raise_for_all(list(map(_raised, overruns))), ahead)
-        elif over.rule == CLUSTER:
-            if ahead:  # the search for nodes does not see gangs without Pods
-                more = amount_text(over.resource, over.used + with_ahead.minimum[over.resource] - over.limit)
-                yield covering(
-                    Remedy(kind="addNodes", phrase=(f"add nodes with {more} {over.resource}",)), ahead
-                )
         elif over.rule == GUARANTEES:
             yield Remedy(kind="raiseQuota", phrase=("lower spec.guarantee of ", *_guaranteed(tree, over)))
-        elif over.rule != OVERCOMMIT:
+        elif over.rule not in (CLUSTER, OVERCOMMIT):
             yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
 
 

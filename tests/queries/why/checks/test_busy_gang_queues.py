@@ -64,13 +64,10 @@ def test_without_the_queues_a_remedy_is_neither_tested_nor_refuted():
     assert {(each.proved, each.remains) for each in told.would_help} == {(False, "")}
 
 
-def test_a_node_that_an_earlier_gang_would_take_is_no_tested_remedy():
+def test_new_nodes_cover_an_earlier_gang_without_pods():
     gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
-    assert "add a node like n" not in [each.change for each in proved(told).values()]
-    assert "add nodes with 128 cpu, which also covers 1 job ahead of it" in [
-        each.change for each in told.would_help
-    ]
+    assert proved(told)["addNodes"].change == "add 2 nodes like n"
 
 
 def test_a_raised_capability_covers_the_gangs_ahead():

@@ -133,7 +133,10 @@ def test_the_jobs_ahead_are_those_that_kueue_would_admit_first():
         metadata = {"name": name, "namespace": "n02", "uid": name, "creationTimestamp": created}
         objects.append({**own, "metadata": metadata, "spec": own["spec"] | spec})
     clauses = answer(objects, "Job/n02/train").findings[0].clauses
-    assert clauses[-1] == "2 jobs ahead of it in the queue need 16: Workload urgent, Workload older"
+    assert (
+        clauses[1]
+        == "2 jobs ahead of it in the queue need 16 nvidia.com/gpu: Workload urgent, Workload older"
+    )
 
 
 @pytest.mark.parametrize("is_admitted", [False, True])

@@ -116,7 +116,7 @@ def test_a_remedy_says_what_remains(tmp_path):
 def test_nothing_is_proved_without_a_budget(tmp_path):
     with case_of(tmp_path, node("a", 2), quota(1), job(ONE_GPU), pod_of("train", 0, "a")) as case:
         found = with_remedies(case, findings_of(case), SearchBudget(0))
-    assert found.cut_off
+    assert found.not_tried
     assert [each.proved for each in found.remedies].count(False) == len(found.remedies) > 0
 
 

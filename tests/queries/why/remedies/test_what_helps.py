@@ -512,7 +512,8 @@ def test_what_was_found_until_it_was_cut_off(store: Store, decisions: int) -> No
 
 def test_who_asks_may_stop_it(store: Store) -> None:
     live = a_cluster(store, then([node("n1", gpu=8), group("trainer", 3), *gang(3, gpu=8)]))
-    assert offered(live, GANG, SearchBudget(stop=lambda: True)) == HelpfulChanges(cut_off=True)
+    found = offered(live, GANG, SearchBudget(stop=lambda: True))
+    assert (found.changes, found.not_tried[0]) == ((), "more nodes")
 
 
 @st.composite

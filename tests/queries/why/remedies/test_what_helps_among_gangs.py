@@ -177,11 +177,12 @@ def behind_a_line(store, length, *others):
     return trial_after(store, [*full, *others], line, gang("wanted", 2))
 
 
-def test_room_that_a_long_line_would_take_is_given_up_at_once(store, monkeypatch):
+def test_nodes_for_a_long_line_are_counted_with_few_trials(store, monkeypatch):
     trial = behind_a_line(store, 70)
     forks, fork = [], Trial.fork
     monkeypatch.setattr(Trial, "fork", lambda self: forks.append(self) or fork(self))
-    assert list(offered(trial)) == ["raisePriority"]
+    found = offered(trial)
+    assert (list(found), found["addNodes"].after) == (["addNodes", "raisePriority"], "142")
     assert len(forks) <= 12
 
 

@@ -4,10 +4,12 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Any, Final
 
-from ganger.domain.findings.commands import kubectl_patch, kubectl_set
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl_patch, kubectl_replace, kubectl_set
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.resources import quantity_of
@@ -68,7 +70,10 @@ def _kind_of(node: QuotaNode) -> ReadKind:
 
 
 def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair, int]) -> Remedy:
-    """Raise `field`, which is nominalQuota or borrowingLimit, by so much for each pair of one flavor."""
+    """Raise `field`, which is nominalQuota or borrowingLimit, by so much for each pair.
+
+    It has one command: between two commands, Kueue would admit other jobs by half of the change.
+    """
     paths = {
         Pair(flavor["name"], resource["name"]): ("resourceGroups", g, "flavors", f, "resources", r)
         for g, group in enumerate(resource_groups(queued, node))
@@ -76,14 +81,20 @@ def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair
         for r, resource in enumerate(flavor.get("resources") or ())
     }
     fields: list[tuple[FieldPath, object]] = []
-    steps: list[Phrase] = []
+    steps: dict[str, list[str]] = {}
     for pair, amount in more.items():
         quota, resource = queued.tree.quota(node, pair), pair.resource
         old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
         fields.append((("spec", *paths[pair], field), quantity_of(resource, old + amount)))
-        steps.append((f"from {readable(resource, old)} to {readable(resource, old + amount)} {resource}",))
-    lead = f"raise {field} of {node.kind} {node.name} in {next(iter(more)).flavor} "
-    return setting("raiseQuota", (lead, *joined(steps, " and ")), _kind_of(node), node.name, *fields)
+        step = f"from {readable(resource, old)} to {readable(resource, old + amount)} {resource}"
+        steps.setdefault(pair.flavor, []).append(step)
+    amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
+    phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
+    remedy = setting("raiseQuota", phrase, _kind_of(node), node.name, *fields)
+    if len(fields) == 1:
+        return remedy
+    command = kubectl_replace(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
+    return replace(remedy, commands=(command,))
 
 
 def waiting_for(queued: QueuedWorkload, workloads: Sequence[KueueWorkload]) -> Remedy:

@@ -44,6 +44,9 @@ class QueueLimitsCheck(Check):
         clauses = [*_earlier_pod_sets(queued, failed)]
         for grade in failed:
             clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
+        # A list of all jobs would sort the queue for each. Behind a strict head, QueueTurnCheck counts them.
+        if queued.wants_remedies and not found.ahead:
+            clauses[1:1] = jobs_ahead(queued, queue)  # a short answer cuts the last clauses
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
         clauses += (clause for each in rules if (clause := _why_kept(queued, queue, each)))
         remedies: Sequence[Remedy] = (
@@ -91,8 +94,6 @@ def _of_flavor(
         yield from _limit(queued, queue, each)
         if each.request <= each.most:
             yield from _holders(queued, queue, each)
-            if is_only and queued.wants_remedies:  # a list of all jobs would sort the queue for each
-                yield from jobs_ahead(queued, queue, each)
         yield from _too_few_nodes(queued, each)
 
 
@@ -108,7 +109,13 @@ def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) 
     resource = short.pair.resource
     needs = f"it needs {readable(resource, short.request)} {resource}"
     nominal = queued.tree.nominal(queue.node, short.pair)
-    if short.request <= short.most:
+    used = queued.tree.used(queue.node, short.pair)
+    unused = max(nominal - used, 0)
+    if short.request <= short.most and (short.free > unused or used > nominal):
+        quota = f"{readable(resource, used)} of its nominalQuota of {readable(resource, nominal)}"
+        free, more = readable(resource, unused), readable(resource, short.free - unused)
+        has = f"uses {quota}: it has {free} free, and may borrow {more} more"
+    elif short.request <= short.most:
         has = f"has {readable(resource, short.free)} free, of a nominalQuota of {readable(resource, nominal)}"
     elif short.most == nominal:
         has = f"has a nominalQuota of {readable(resource, nominal)}"

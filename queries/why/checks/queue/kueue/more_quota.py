@@ -1,15 +1,20 @@
 """What may give a Workload its quota, the smallest change first. The runner tests each."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
+from ganger.domain.quota.enough_quota import enough_quota, lacking_quota
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
+from ganger.domain.quota.tree import QuotaTree
 from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.queue.kueue import changes
+
+_MOST_FLAVORS: Final = 4
 
 
 def shortages(grade: FlavorGrade) -> list[ResourceGrade]:
@@ -59,16 +64,25 @@ def _raised(queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[Resourc
     limits: dict[QuotaNode, dict[Pair, int]] = defaultdict(dict)
     for each in short:
         limit = tree.limit(queue.node, each.pair)
-        borrows = limit.field == "borrowingLimit"
-        beyond = tree.borrowed(limit.node, each.pair) - (limit.amount if borrows else 0)
-        lacking[each.pair] = _request_of_job(queued, queue, each) - each.free + max(0, beyond)
-        if borrows:
+        lacking[each.pair] = lacking_quota(tree, queue, each.pair, _request_of_job(queued, queue, each))
+        if limit.field == "borrowingLimit":
             limits[limit.node][each.pair] = lacking[each.pair]
     for node, more in limits.items():
         if more == lacking:
             yield changes.raising(queued, node, "borrowingLimit", more)
     if lacking.keys() <= queue.quotas.keys():
         yield changes.raising(queued, queue.node, "nominalQuota", lacking)
+
+
+def raises_for_backlog(queued: QueuedWorkload, spend: Callable[[], None]) -> Iterator[list[Remedy]]:
+    """For each flavor that the job could get: the raises that admit it, although other jobs wait too."""
+    if (queue := queued.queue) is None or queued.admission.stops:
+        return
+    grades = [each for each in queued.failed_grades or queued.admission.grades if each.out is None]
+    tree, own = QuotaTree(queued.with_own), [queued.workload, *queued.siblings]
+    for flavor in list(dict.fromkeys(each.flavor for each in grades))[:_MOST_FLAVORS]:
+        if (more := enough_quota(tree, queue, own, [flavor], spend)) is not None:
+            yield [changes.raising(queued, queue.node, "nominalQuota", more)] if more else []
 
 
 def _request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:

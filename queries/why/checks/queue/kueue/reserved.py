@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
@@ -50,6 +50,10 @@ def _passes(queued: QueuedWorkload) -> Finding:
             kueue_finding(queued, code, clauses, status=Effect.CLEARED), summary=("Kueue would admit it",)
         )
     waits = kueue_finding(queued, code, clauses, status=Effect.WAITS)
+    if not found.victims and queued.awaits_retry:
+        freed = ("that quota has just become free; Kueue's message is older",)
+        retry = Remedy(kind=WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
+        return replace(waits, clauses=(*clauses, freed), remedies=(retry,))
     if not queued.is_disputed:
         return waits
     doubt = ("Kueue says otherwise: its message may be old, or its Configuration decides",)

@@ -1,0 +1,242 @@
+"""The rivals of a waiting job: other waiting Pods, which can take new capacity before the job gets it.
+
+A trial shows one order of the Pods. That is enough where ganger decides. But another scheduler orders Pods of
+one priority by their backoffs, which no object shows, and chooses among equal nodes at random. There a change
+helps only if the job fits in any order, and `Rivalry` counts whether it does. Counting also spares a trial
+the attempts of a long line.
+"""
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from ganger.domain.counterfactuals.any_order import Amounts, FreeNode, places_left
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.resources import PODS
+from ganger.domain.nodes.eligibility import could_have, eligibility
+from ganger.domain.nodes.pods_that_fit import pods_that_fit
+from ganger.domain.scheduling.capacity_bound import CapacityBound
+from ganger.domain.state.asks import demand_of
+from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.refused import Demand
+from ganger.domain.state.state import State
+
+_LONG_LINE: Final = 32
+"""With more rivals, a search cannot afford to schedule all of them in each trial."""
+
+
+class Rivals(NamedTuple):
+    """How many rivals have each demand. If the order `is_simulated`, a trial shows what would happen."""
+
+    demands: Mapping[Demand, int]
+    is_simulated: bool
+
+    @property
+    def entities(self) -> int:
+        return sum(self.demands.values())
+
+    @property
+    def pods(self) -> int:
+        return sum(number * count for demand, number in self.demands.items() for _, count in demand.counts)
+
+    @property
+    def is_long(self) -> bool:
+        return self.entities > _LONG_LINE
+
+
+def rivals_of(state: State, own: Entity, incoming: Iterable[Demand] = ()) -> Rivals:
+    """All that wait beside `own`. `incoming` are Pods that do not exist yet, which a queue would let in."""
+    others = (each for each in state.queue.entities.values() if each is not own)
+    queued = Counter(filter(None, (_demand(state, each) for each in others)))
+    outside = Counter([*incoming, *_of_other_schedulers(state)])
+    return Rivals(queued + outside, is_simulated=not (state.others_decide or outside))
+
+
+def single_pods(shape: PodShape, count: int, priority: int, scheduler: str) -> Demand:
+    """The demand of Pods that are bound one by one."""
+    return Demand(((shape, count),), 1, priority, scheduler)
+
+
+def _demand(state: State, entity: Entity) -> Demand | None:
+    """Some gangs take capacity before they fit as a whole.
+
+    The policy `gpu` reserves nodes for them, and kube-scheduler binds the Pods of a Workload one by one.
+    """
+    if (demand := demand_of(state, entity)) is None or entity.is_pod:
+        return demand
+    is_of_queue = state.tree_of(entity).group.foreign and demand.scheduler == DEFAULT_SCHEDULER
+    return demand._replace(needed=1, topology_key=None) if is_of_queue or state.policy else demand
+
+
+def _of_other_schedulers(state: State) -> Iterator[Demand]:
+    """The queue of `ganger schedule` lacks these Pods. In a simulated cluster, nothing binds them."""
+    for pod in state.pods.values() if state.schedules else ():
+        is_waiting = pod.node is None and pod.deletion is None and not pod.spec.gates
+        if is_waiting and state.stage_of(pod) is PodStage.FOREIGN:
+            yield single_pods(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
+
+
+def needs_only_resources(state: State, pod: Pod) -> bool:
+    """Whether other Pods can keep `pod` off a node by their requests alone."""
+    spec, terms = pod.spec, pod.spec.peer.terms
+    has_rules = terms is not None and bool(terms.affinity or terms.anti_affinity)
+    has_devices = spec.entries or state.served_by_devices(spec)
+    return not (has_rules or has_devices or spec.shape.host_ports or any(c.hard for c in spec.shape.spread))
+
+
+class Rivalry:
+    """The free capacity of `state` for the Pods of `own`, and the `rivals` that can take it first."""
+
+    def __init__(self, state: State, own: Entity, rivals: Rivals) -> None:
+        self._state, self._own, self._all_rivals = state, own, rivals
+        self._pods = [pod for pod in state.pending_of(own) if pod.deletion is None]
+        self._shapes = Counter(pod.spec.shape for pod in self._pods)
+        root = None if own.is_pod else state.group_of(own.name)
+        self._groups = [] if root is None else list(state.forest.tree(root).groups())
+        self._topology_key = None if root is None else root.topology_key
+        self._needed = len(self._pods)
+        if root is not None and root.kind == POD_GROUP:
+            self._needed = max(root.min_count - len(state.members_of(root.key).bound), 1)
+        self._usage = state.nodes.for_cycle(state.profile_for(self._pods))
+        self._capacity = CapacityBound(state)
+
+    @cached_property
+    def can_count(self) -> bool:
+        """Whether counting resources tells if the job fits. The other methods need that."""
+        if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
+            return False
+        return bool(self._pods) and all(needs_only_resources(self._state, pod) for pod in self._pods)
+
+    def fits_alone(self) -> bool:
+        """Whether the free capacity may be enough without any rival."""
+        return any(self._fits(domain, {}) for domain in self._rows)
+
+    def fits_in_any_order(self) -> bool:
+        rivals = self._that_may_fit()
+        return any(self._fits(domain, {}) and self._fits(domain, rivals) for domain in self._rows)
+
+    def nodes_needed(self, new: NodeFacts) -> int | None:
+        """With how many empty nodes like `new` the job fits in any order; None if no number is enough.
+
+        More nodes can let a rival gang fit, which then needs further nodes. So the number is raised until it
+        lets no further rival in.
+        """
+        domain, most = self._domain_of(new), self._all_rivals.pods + len(self._pods)
+        if domain is None:
+            return None
+        rivals: Mapping[Demand, int] = {}
+
+        def is_enough(number: int) -> bool:
+            return self._fits(domain, rivals, new, number)
+
+        while (number := bisect_left(range(most + 1), True, lo=1, key=is_enough)) <= most:
+            if len(more := self._that_may_fit(new, number)) <= len(rivals):
+                return number
+            rivals = more
+        return None
+
+    def may_use(self, node: NodeFacts) -> bool:
+        """Whether one of the job's Pods could be placed on `node`, if that were empty."""
+        return self._domain_of(node) is not None and any(could_have(node, each) for each in self._shapes)
+
+    def _domain_of(self, node: NodeFacts) -> str | None:
+        """None if the job cannot use that domain. Without a constraint, all nodes are in one domain."""
+        if self._topology_key is None:
+            return ""
+        domain = node.labels.get(self._topology_key)
+        return domain if self._domains_of_members <= {domain} else None
+
+    @cached_property
+    def _domains_of_members(self) -> set[str | None]:
+        nodes, bound = self._state.nodes, self._state.bound_below(self._own.kind, self._own.key)
+        facts = (nodes.facts(pod.node) for pod in bound if pod.node is not None and pod.node in nodes)
+        return {each.labels.get(str(self._topology_key)) for each in facts}
+
+    @cached_property
+    def _rows(self) -> dict[str, dict[PodShape, list[int]]]:
+        """By topology domain and shape, the nodes that have room for one of the job's Pods."""
+        usage, rows = self._usage, dict[str, dict[PodShape, list[int]]]()
+        for shape in self._shapes if len(usage) else ():
+            has_room = usage.capacity(shape, slice(None), 1) * eligibility(usage, shape).allowed
+            for row in np.flatnonzero(has_room).tolist():
+                if (domain := self._domain_of(usage.columns.facts[row])) is not None:
+                    rows.setdefault(domain, {}).setdefault(shape, []).append(row)
+        return rows
+
+    def _that_may_fit(self, new: NodeFacts | None = None, number: int = 0) -> dict[Demand, int]:
+        """The rivals that may come first, and may get their minimum with `number` more nodes like `new`.
+
+        A Pod of a lower priority can overtake a job that is in backoff, and stays if the job never preempts.
+        """
+        spec = self._pods[0].spec
+
+        def may_come_first(rival: Demand) -> bool:
+            is_behind = rival.priority < self._own.priority and rival.scheduler == spec.scheduler
+            return not is_behind or spec.preemption_policy == "Never"
+
+        def may_fit(rival: Demand) -> bool:
+            if new is None:
+                return self._capacity.may_fit(rival)
+            return rival.needed <= sum(
+                min(count, self._capacity.total(shape, rival) + number * _places_on(new, shape))
+                for shape, count in rival.counts
+            )
+
+        demands = self._all_rivals.demands
+        return {each: count for each, count in demands.items() if may_come_first(each) and may_fit(each)}
+
+    def _fits(
+        self, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
+    ) -> bool:
+        """Whether enough of the job's Pods have a place in `domain`, with `number` more nodes like `new`."""
+        places = (min(self._places(each, domain, rivals, new, number), n) for each, n in self._shapes.items())
+        return sum(places) >= self._needed
+
+    def _places(
+        self, shape: PodShape, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None, number: int
+    ) -> int:
+        usage, rows = self._usage, self._rows.get(domain, {}).get(shape, [])
+        names = [name for name, _ in shape.requests if name in usage.columns.column]
+        new = new if new is not None and _places_on(new, shape) else None
+        pods: Counter[Amounts] = Counter()
+        on_rows, on_new = [set[Amounts]() for _ in rows], set[Amounts]()
+
+        def amounts(of: PodShape) -> Amounts:
+            return (1, *map(of.requested, names))
+
+        def count_in(rival: Demand, times: int) -> None:
+            for other, count in rival.counts:
+                fitting = np.flatnonzero(self._capacity.by_node(other, rival)[rows]).tolist()
+                targets = [on_rows[index] for index in fitting]
+                targets += [on_new] if new is not None and _places_on(new, other) else []
+                if targets:
+                    pods[request := amounts(other)] += count * times
+                    for target in targets:
+                        target.add(request)
+
+        for rival, times in rivals.items():
+            count_in(rival, times)
+        if pods:  # without rivals, a trial shows exactly how the job's unlike Pods fit beside each other
+            unlike = tuple(each for each in self._shapes.items() if each[0] != shape)
+            count_in(Demand(unlike, 1, self._own.priority, self._pods[0].spec.scheduler), 1)
+        free = zip(*(usage.free(usage.columns.column[n])[rows].tolist() for n in (PODS, *names)), strict=True)
+        nodes = Counter(map(FreeNode, free, map(frozenset, on_rows)))
+        if new is not None:
+            whole = tuple(int(new.allocatable[name]) for name in (PODS, *names))
+            nodes[FreeNode(whole, frozenset(on_new))] += number
+        return places_left(amounts(shape), nodes, pods)
+
+
+def _places_on(node: NodeFacts, shape: PodShape) -> int:
+    """How many Pods of `shape` fit on `node` if it is empty."""
+    if not could_have(node, shape):
+        return 0
+    requests = ((PODS, 1), *shape.requests)
+    return pods_that_fit((int(node.allocatable.get(name, 0)), int(amount)) for name, amount in requests)

@@ -1,0 +1,101 @@
+"""A job that lacks only capacity or quota gets a tested remedy that stops no Pod, however many jobs wait."""
+
+import csv
+from contextlib import closing
+
+import pytest
+from hypothesis import example, given, seed
+from hypothesis import strategies as st
+
+from ganger.cli.main import run
+from ganger.cli.text.short_answer import USUAL_LINES
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND
+from ganger.queries.why.question import why_job
+from ganger.store.engine import open_store
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.cluster import Cluster
+from support.commands.cli_world import Ganger
+from support.objects.busy_clusters import BusyCluster, busy_clusters
+from support.paths import TESTS
+from support.questions.asking import answer, case_of
+from support.suite.rounds import sample
+
+DAY = TESTS / "saved_clusters" / "day"
+
+
+def harmless(told):
+    """The tested remedies that leave this job and all other jobs as they are."""
+    kinds = {"addNodes", "raiseQuota", "raiseQuota+addNodes", "waitForRetry"}
+    return [e for e in told.would_help if e.proved and e.kind in kinds and not (e.evicts or e.loses)]
+
+
+@seed(1)
+@given(busy_clusters(), st.integers(0, 1000))
+@example(BusyCluster(1, waiting=200, kueue=False), -1)
+@example(BusyCluster(2, waiting=200, kueue=True), -1)
+@example(BusyCluster(50, waiting=12), -1)  # the jobs ahead in a StrictFIFO queue can take several flavors
+def test_each_waiting_job_gets_a_tested_remedy_that_stops_no_pod(cluster, index):
+    with case_of(cluster.objects, cluster.waiting[index % len(cluster.waiting)].subject) as case:
+        assert harmless(why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(None)))
+
+
+@pytest.mark.parametrize("number", sample(range(8), every=3))
+def test_the_default_answer_shows_a_tested_remedy_within_its_lines(number, tmp_path, capsys, monkeypatch):
+    cluster = BusyCluster(number, waiting=40)
+    job, saved = cluster.waiting[-1], cluster.save(tmp_path / "busy.json")
+    code, out, _ = Ganger(capsys, monkeypatch)("why", f"job/{job.name}", "-n", job.team, "-f", saved)
+    assert code == 1
+    assert "(tested" in out
+    assert len(out.splitlines()) <= USUAL_LINES
+
+
+def test_a_search_at_its_limit_has_found_nodes_and_says_what_it_did_not_try():
+    cluster = BusyCluster(1, waiting=100, kueue=False)
+    told = answer(cluster.objects, cluster.waiting[-1].subject, forks=8)
+    assert told.would_help_cut_off
+    assert harmless(told)
+    assert "a higher priority" in told.would_help_not_tried
+    assert "more nodes" not in told.would_help_not_tried
+
+
+@pytest.fixture(scope="module")
+def recorded_day(tmp_path_factory):
+    path = str(tmp_path_factory.mktemp("day") / "log.db")
+    assert run(["--store", path, "log", "import", str(DAY / "reclaim.jsonl.zst")]) == 0
+    with closing(open_store(path, create=False)) as store:
+        yield Cluster.open(store, "default", clock=VirtualClock(0))
+
+
+def test_each_long_wait_under_a_real_kueue_gets_a_remedy_in_its_middle(recorded_day):
+    jobs = recorded_day.state.read_objects["Job.batch"]
+    rows = csv.DictReader((DAY / "reclaim.csv").read_text().splitlines())
+    waits = {f"{row['team']}/{row['job']}": float(row["started"]) - float(row["submitted"]) for row in rows}
+    long_waits = [key for key, seconds in waits.items() if seconds > 10]
+    assert long_waits
+    for key in sample(long_waits, every=8):
+        now = recorded_day.event(jobs[key].arrival).at + int(waits[key] * SECOND / 2)
+        at = {"position": recorded_day.log.position_at(now), "now": now}
+        assert harmless(why_job(recorded_day, Ref.of(f"Job/{key}"), budget=SearchBudget(None), **at)), key
+
+
+def test_quota_and_nodes_are_one_remedy(recorded_day):
+    told = why_job(recorded_day, Ref.of("Job/speech/j136"), position=3677, budget=SearchBudget(None))
+    assert told.findings[0].summary == "it waits its turn; its queue lacks quota"
+    assert told.would_help[0].proved
+    assert told.would_help[0].change.endswith("from 24 to 38 nvidia.com/gpu, and add 2 nodes like gpu-0")
+
+
+def test_quota_that_has_just_become_free_is_no_dispute_with_kueue(recorded_day):
+    """Kueue admitted the job half a second later. A minute later, its old message would be a dispute."""
+    job, at = Ref.of("Job/vision/j067"), recorded_day.event(1308).at
+    assert why_job(recorded_day, job, position=1308).findings[0].code == "queue.hasQuota"
+    later = why_job(recorded_day, job, position=1308, now=at + 60 * SECOND)
+    assert later.findings[0].code == "queue.quotaExceeded"
+
+
+def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
+    told = why_job(recorded_day, Ref.of("Job/vision/j055"), position=1308)
+    figures = "ClusterQueue vision uses 30 of its nominalQuota of 24: it has 0 free, and may borrow 13 more"
+    assert told.findings[0].clauses[0].endswith(figures)
