@@ -26,7 +26,7 @@ _MOST = 128
 """The smallest number of nodes is searched up to this."""
 
 _MOST_TESTED = 5_000
-"""The size of the largest cluster that Kubernetes supports. More nodes than that are not added."""
+"""The size of the largest cluster that Kubernetes supports. No trial adds more nodes than that."""
 
 _KINDS = 8
 
@@ -41,7 +41,7 @@ def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
         made = _fewest(context, prover, models) or _for_all_rivals(context, prover, models)
     else:
         made = _for_all_rivals(context, prover, models) or _fewest(context, prover, models)
-    if made is None and prover.was_contested:
+    if made is None and prover.was_contested and not context.rivalry.can_count:
         made = _doubled(context, prover, models)
     if made is None and _lacks_a_kind(context):
         made = prover.prove(_fitting_node(context))
@@ -76,10 +76,18 @@ def _for_all_rivals(context: SearchContext, prover: Prover, models: Sequence[str
     counted = ((context.rivalry.nodes_needed(_as_new(context, model)), model) for model in models)
     for number, model in sorted(((n, model) for n, model in counted if n), key=lambda each: each[0]):
         if number > _MOST_TESTED:
-            return None
+            return None if prover.has_other_edits else _too_many(model, number)
         if (proved := prover.prove(_add(context, model, number))) is not None:
             return proved
     return None
+
+
+def _too_many(model: str, number: int) -> Remedy:
+    """It has no edits, so it is not called tested."""
+    words = f"add {number} nodes like {model}; ganger does not try more than {_MOST_TESTED}"
+    return Remedy(
+        kind="addNodes", phrase=(words,), subjects=(f"Node/{model}",), before="0", after=str(number)
+    )
 
 
 def _doubled(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:

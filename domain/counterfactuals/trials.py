@@ -59,6 +59,10 @@ class Prover:
         self.not_helpful: list[Remedy] = []
 
     @property
+    def has_other_edits(self) -> bool:
+        return bool(self._before or self._after)
+
+    @property
     def was_contested(self) -> bool:
         """Whether other jobs took the room in one of its trials."""
         return self._contested > 0

@@ -1,4 +1,4 @@
-"""Searches changes that would help, cheapest first. Each result was tested on a fork."""
+"""Searches changes that would help, cheapest first. Each result with edits was tested on a fork."""
 
 from collections.abc import Callable, Iterator
 from itertools import combinations
@@ -127,11 +127,11 @@ def _changes(context: SearchContext, fork: TrialFork, left: dict[Finder, str]) -
     """Changes that start a refused entity. Each finder that has finished is removed from `left`.
 
     If no small change is enough, several small ones together come before the large ones. If nothing is
-    enough, pairs are tried. Behind a long line the budget may end early, so new nodes are searched first.
+    enough, pairs are tried. Behind a long line the budget may end early, so new nodes are counted first.
     """
     not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[str] = set()
-    first = (add_nodes,) if context.rivals.is_long else ()
+    first = (add_nodes,) if context.rivals.is_long and context.rivalry.can_count else ()
     for find in dict.fromkeys((*first, correct_selector, *_SMALL, clear_nodes, *_LARGE, *_RECREATING)):
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH:
             return

@@ -52,7 +52,11 @@ def _through_later_stages(
     found = JobSearch(after, budget).more_nodes()
     if found.cut_off:
         raise CutOff
-    return tested(case, findings, _as_one([*parts, *found.changes]), budget) if found.changes else None
+    if not found.changes:
+        return None
+    (nodes,) = found.changes
+    whole = _as_one([*parts, nodes])
+    return tested(case, findings, whole, budget) if nodes.edits else replace(whole, edits=(), commands=())
 
 
 def _as_one(parts: Sequence[Remedy]) -> Remedy:

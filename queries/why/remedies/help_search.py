@@ -22,7 +22,8 @@ from ganger.queries.why.trial.trial import Trial
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
 
 _RIVALS_FOR_ONE_TRY: Final = 250
-"""A fork wakes all rivals. So many of them take as long as one decision."""
+_EDITS_FOR_ONE_TRY: Final = 100
+"""A fork takes longer with more rivals to wake and more edits to make, so it uses more of the budget."""
 
 
 def help_on(
@@ -76,7 +77,7 @@ class _Forks:
 
     def __call__(self, edits: Sequence[Edit]) -> TrialResult:
         rivals, goal = self._rivals, self._goal
-        self._budget.spend(1 + rivals.entities // _RIVALS_FOR_ONE_TRY)
+        self._budget.spend(1 + rivals.entities // _RIVALS_FOR_ONE_TRY + len(edits) // _EDITS_FOR_ONE_TRY)
         changed = self._trial.fork()
         try:
             changed.edit(edits, at_once=self._at_once)
