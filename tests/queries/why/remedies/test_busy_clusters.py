@@ -9,17 +9,26 @@ from hypothesis import strategies as st
 
 from ganger.cli.main import run
 from ganger.cli.text.short_answer import USUAL_LINES
+from ganger.domain.counterfactuals import more_nodes
+from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.queries.why.question import why_job
 from ganger.store.engine import open_store
+from ganger.store.log import EventLog
+from ganger.testing.manifests import configuration
+from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster, busy_clusters
 from support.paths import TESTS
 from support.questions.asking import answer, case_of
+from support.questions.helping import help_for, starts
+from support.running.binding_world import BindingWorld
+from support.running.live_cluster import Live
+from support.stores.empty_store import open_new_store
 from support.suite.rounds import sample
 
 DAY = TESTS / "saved_clusters" / "day"
@@ -39,6 +48,57 @@ def harmless(told):
 def test_each_waiting_job_gets_a_tested_remedy_that_stops_no_pod(cluster, index):
     with case_of(cluster.objects, cluster.waiting[index % len(cluster.waiting)].subject) as case:
         assert harmless(why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(None)))
+
+
+@pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
+@pytest.mark.parametrize("number", sample(range(4), every=4))
+def test_where_ganger_schedules_the_new_nodes_start_the_job(number, policy, tmp_path):
+    """The worker schedules all rivals, also those that the search has only counted."""
+    busy = BusyCluster(number, waiting=(60, 12)[number % 2], kueue=False)
+    job = busy.waiting[-1]
+    goal = (
+        ("PodGroup", f"{job.team}/{job.name}")
+        if job.is_gang
+        else ("Pod", f"{job.team}/{job.name}-{job.pods - 1}")
+    )
+    with closing(open_new_store(tmp_path / "log.db")) as store:
+        live = Live(store)
+        settings = configuration(ganger={"policy": policy})
+        live.cluster.answer([Request(lambda batch: batch.configure(settings))])
+        live.apply(*(as_asked(each) | {"status": each["status"]} for each in busy.of_kind("Node")))
+        live.apply(*(as_asked(each) for each in busy.objects if each["kind"] not in ("Job", "Node"))).settle()
+        assert (live.cluster.state.policy is not None) == (policy == "gpu")
+        found = help_for(
+            live.cluster, live.cluster.state.copy(), *goal, now=live.clock.now(), budget=SearchBudget(2000)
+        )
+        (nodes,) = (each for each in found.changes if each.kind == "addNodes")
+        assert not nodes.evicts
+        assert starts(live.cluster, live.clock, *goal, nodes)
+
+
+def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_path):
+    with closing(open_new_store(tmp_path / "log.db")) as store:
+        world = BindingWorld(EventLog(store, "scheduled"), {"a": 1})
+        for name, scheduler in (("running", "ganger"), ("wanted", "ganger"), ("other", "default-scheduler")):
+            world.add_pod(name, {"schedulerName": scheduler})
+            world.run()
+        found = help_for(
+            world.cluster,
+            world.state.copy(),
+            "Pod",
+            "ns/wanted",
+            now=world.clock.now(),
+            budget=SearchBudget(),
+        )
+    assert (found.changes[0].kind, found.changes[0].after) == ("addNodes", "2")
+
+
+def test_more_nodes_than_a_trial_may_add_are_counted_and_not_called_tested(monkeypatch):
+    monkeypatch.setattr(more_nodes, "_MOST_TESTED", 3)
+    cluster = BusyCluster(1, waiting=60, kueue=False)
+    told = answer(cluster.objects, cluster.waiting[-1].subject, forks=50)
+    (nodes,) = (each for each in told.would_help if each.kind == "addNodes")
+    assert (nodes.change.partition("; ")[2], nodes.proved) == ("ganger does not try more than 3", False)
 
 
 @pytest.mark.parametrize("number", sample(range(8), every=3))
