@@ -1,15 +1,28 @@
-"""Recreate Pods with smaller requests."""
+"""Recreate Pods with smaller requests.
 
+A Pod's request can be a sum or a maximum over its containers, so to lower one container may change nothing.
+The search therefore lowers a ceiling for all containers. The largest requests shrink, and small ones stay.
+"""
+
+from bisect import bisect_right
 from collections.abc import Iterator, Sequence
+from copy import deepcopy
 from functools import partial
 
 from ganger.domain.counterfactuals.changes import of_pods, unchanged
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.creation.containers import amount_of, containers_of, stated
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, quantity_of
+from ganger.domain.kube.resources import (
+    CPU,
+    EPHEMERAL_STORAGE,
+    MEMORY,
+    effective_requests,
+    is_sidecar,
+    quantity_of,
+)
 from ganger.domain.state.objects import Pod
 
 _MOST_SHAPES = 4
@@ -26,11 +39,12 @@ def lower_requests(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """
     for shape in context.shapes[:_MOST_SHAPES]:
         pods = [pod for pod in context.waiting if pod.spec.shape == shape]
-        for resource, amount in shape.requests:
-            asked, step = int(amount), _step(resource, int(amount))
-            if not all(_is_plain(context, pod, resource, asked) for pod in pods):
-                continue
-            found = prover.least((asked - 1) // step, partial(_lower, context, pods, resource, asked, step))
+        specs = [context.stored("Pod", pod.key)["spec"] for pod in pods]
+        for resource, _ in shape.requests:
+            distinct = {tuple(_requests(spec, resource).items()): spec for spec in specs}
+            largest = max((amount for requests in distinct for _, amount in requests), default=0)
+            lower = partial(_lower, context, pods, list(distinct.values()), resource, largest)
+            found = prover.least(max(largest - 1, 0) // _step(resource, largest), lower)
             if found is not None:
                 if not prover.starts_with((context.recreated_pods(pods, unchanged),)):
                     yield found[1]
@@ -41,47 +55,73 @@ def _step(resource: str, asked: int) -> int:
     return next((step for step in _STEPS.get(resource, ()) if asked >= 4 * step), 1)
 
 
-def _is_plain(context: SearchContext, pod: Pod, resource: str, asked: int) -> bool:
-    """Whether one container has the whole request for `resource`."""
-    manifest = context.stored("Pod", pod.key)
-    spec = manifest["spec"]
-    if spec.get("initContainers") or spec.get("overhead") or spec.get("resources"):
-        return False
-    asking = _asking(manifest, resource)
-    factor = 1000 if resource == CPU else 1
-    return asking is not None and parse_quantity(asking["requests"][resource]) * factor == asked
+def _requests(spec: Manifest, resource: str) -> dict[str, int]:
+    """The requests for `resource` in a Pod, by the words for their place: `container main`."""
+    holders = {"the whole Pod": spec} | {f"container {each['name']}": each for each in spec["containers"]}
+    for each in spec.get("initContainers") or ():
+        holders[f"{'sidecar' if is_sidecar(each) else 'init container'} {each['name']}"] = each
+    return {place: amount for place, holder in holders.items() if (amount := _request(holder, resource))}
 
 
-def _asking(pod: Manifest, resource: str) -> Manifest | None:
-    """The resources of the only container that requests `resource`; None if there are several or none."""
-    asking = [
-        container["resources"]
-        for container in pod["spec"]["containers"]
-        if resource in ((container.get("resources") or {}).get("requests") or {})
-    ]
-    return asking[0] if len(asking) == 1 else None
+def _request(holder: Manifest, resource: str) -> int:
+    return amount_of(resource, stated(holder, "requests").get(resource, "0"))
 
 
 def _lower(
-    context: SearchContext, pods: Sequence[Pod], resource: str, asked: int, step: int, by: int
+    context: SearchContext,
+    pods: Sequence[Pod],
+    specs: Sequence[Manifest],
+    resource: str,
+    largest: int,
+    by: int,
 ) -> Remedy:
-    before, after = quantity_of(resource, asked), quantity_of(resource, asked - by * step)
-
-    def lower(pod: Manifest) -> None:
-        asking = _asking(pod, resource)
-        assert asking is not None, "looked at before"
-        asking["requests"][resource] = after
-        if resource in (asking.get("limits") or {}) and not _may_exceed(resource):
-            asking["limits"][resource] = after
-
+    """The change that puts the ceiling `by` steps below the `largest` request in `specs`."""
+    ceiling = largest - by * _step(resource, largest)
+    changes = dict.fromkeys(change for spec in specs for change in _changes(spec, resource, ceiling))
     remedy = Remedy(
         kind="lowerRequest",
-        phrase=(f"lower the request for {resource} from {before} to {after} in",),
-        edits=(context.recreated_pods(pods, lower),),
-        before=f"{before} {resource}",
-        after=f"{after} {resource}",
+        phrase=(f"lower the request for {resource} {' and '.join(changes)} in",),
+        edits=(context.recreated_pods(pods, lambda pod: _cap_pod(pod["spec"], resource, ceiling)),),
+        before=f"{quantity_of(resource, largest)} {resource}",
+        after=f"{quantity_of(resource, ceiling)} {resource}",
     )
     return of_pods(remedy, pods)
+
+
+def _changes(spec: Manifest, resource: str, ceiling: int) -> Iterator[str]:
+    """`of container main from 8 to 6`, for each request that changes. An only container is not named."""
+    _cap_pod(capped := deepcopy(spec), resource, ceiling)
+    after = _requests(capped, resource)
+    is_plain = len(list(containers_of(spec))) == 1 and not _request(spec, resource)
+    for place, old in _requests(spec, resource).items():
+        if (new := after.get(place, 0)) != old:
+            amounts = f"from {quantity_of(resource, old)} to {quantity_of(resource, new)}"
+            yield amounts if is_plain else f"of {place} {amounts}"
+
+
+def _cap_pod(spec: Manifest, resource: str, ceiling: int) -> None:
+    if _request(spec, resource):
+        _cap(spec, resource, ceiling)
+        # The containers together must not request more than the Pod itself (KEP-2837).
+        if _total_under(spec, resource, ceiling) > ceiling:
+            lower = range(0, ceiling, _step(resource, ceiling))
+            ceiling = lower[bisect_right(lower, ceiling, key=partial(_total_under, spec, resource)) - 1]
+    for container in containers_of(spec):
+        _cap(container, resource, ceiling)
+
+
+def _total_under(spec: Manifest, resource: str, ceiling: int) -> int:
+    """What the containers request together if none requests more than `ceiling`."""
+    capped = deepcopy({**spec, "resources": None, "overhead": None})
+    _cap_pod(capped, resource, ceiling)
+    return effective_requests(capped).get(resource, 0)
+
+
+def _cap(holder: Manifest, resource: str, ceiling: int) -> None:
+    if _request(holder, resource) > ceiling:
+        holder["resources"]["requests"][resource] = quantity_of(resource, ceiling)
+        if resource in stated(holder, "limits") and not _may_exceed(resource):
+            holder["resources"]["limits"][resource] = quantity_of(resource, ceiling)
 
 
 def _may_exceed(resource: str) -> bool:

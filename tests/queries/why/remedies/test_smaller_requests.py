@@ -1,0 +1,47 @@
+"""A smaller request is offered however a Pod divides its request among its containers."""
+
+import pytest
+
+from support.objects.build import node
+from support.objects.job_objects import batch_job, pod
+from support.questions.asking import answer
+from support.questions.creating import thing
+
+
+def cpus(amount, side="requests"):
+    return {"resources": {side: {"cpu": str(amount)}}}
+
+
+def container(name, amount, side="requests", **fields):
+    return {"name": name, "image": "app", **cpus(amount, side), **fields}
+
+
+def lowered(spec, kind):
+    """The tested smaller requests on a node with 8 cpus."""
+    job = batch_job(template={"spec": spec})
+    of_job = [job, pod("train-0", job, "Pending") | {"spec": spec}]
+    objects = of_job if kind == "Job" else [thing("Pod", "train", spec=spec)]
+    told = answer([node("n"), *objects], f"{kind}/team/train", forks=60)
+    return [each.change for each in told.would_help if each.kind == "lowerRequest" and each.proved]
+
+
+MAIN, SMALL = container("main", 10), container("log", 1)
+
+
+@pytest.mark.parametrize("kind", ["Pod", "Job"])
+@pytest.mark.parametrize(
+    ("containers", "rest", "words"),
+    [
+        ([SMALL, MAIN], {}, "of container main from 10 to 7"),
+        ([MAIN], {"initContainers": [SMALL]}, "of container main from 10 to 8"),
+        ([MAIN], {"initContainers": [SMALL | {"restartPolicy": "Always"}]}, "of container main from 10 to 7"),
+        ([SMALL], {"initContainers": [MAIN]}, "of init container main from 10 to 8"),
+        ([MAIN, container("b", 9)], {}, "of container main from 10 to 4 and of container b from 9 to 4"),
+        ([MAIN], {"overhead": {"cpu": "2"}}, "from 10 to 6"),
+        ([SMALL], cpus(12), "of the whole Pod from 12 to 8"),
+        ([MAIN, SMALL], cpus(12), "of the whole Pod from 12 to 8 and of container main from 10 to 7"),
+    ],
+)
+def test_the_largest_requests_are_lowered(containers, rest, words, kind):
+    (change,) = lowered({"containers": containers, **rest}, kind)
+    assert change.startswith(f"lower the request for cpu {words} in ")
