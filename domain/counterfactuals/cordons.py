@@ -2,17 +2,17 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
-from ganger.domain.counterfactuals.changes import of_pods
+from ganger.domain.counterfactuals.changes import of_pods, together
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.explaining.misfits.closed_nodes import closed_domains_of
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, taint_of, tolerated, written
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.taint_meanings import follows_condition, may_be_tolerated, reports_fault
+from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, Toleration, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
-
-_MARKS = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
-"""Kubernetes sets and removes taints with these keys by the condition of a node. Source: node controllers."""
 
 _MOST_NODES = 64
 _MOST_TAINTS = 8
@@ -23,10 +23,14 @@ def uncordon(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     cordoned = (
         name
         for (taints, unschedulable), names in context.nodes_by_taints.items()
-        if unschedulable or any(taint.key == CORDON.key for taint in taints)
+        if _is_cordoned(taints, unschedulable)
         for name in names
     )
     yield from fewest_nodes(context, prover, cordoned, uncordon_some)
+
+
+def _is_cordoned(taints: Iterable[Taint], unschedulable: bool) -> bool:
+    return unschedulable or any(taint.key == CORDON.key for taint in taints)
 
 
 def fewest_nodes(
@@ -36,10 +40,24 @@ def fewest_nodes(
     make: Callable[[Sequence[str]], Remedy],
 ) -> Iterator[Remedy]:
     """The change that `make`s as few of `nodes` usable as are enough. Those with more room come first."""
-    ordered, enough = context.shortfall.roomiest(nodes, _MOST_NODES)
+    every = list(nodes)
+    ordered, enough = context.shortfall.roomiest(every, _MOST_NODES)
+    if first := _completing_a_domain(context, set(every)):
+        ordered, enough = list(dict.fromkeys((*first, *ordered))), len(first)
     proved = prover.fewest(ordered, lambda names: make(sorted(names)), guess=enough)
     if proved is not None:
         yield proved
+
+
+def _completing_a_domain(context: SearchContext, names: set[str]) -> list[str]:
+    """The fewest of the closed nodes `names` with which one topology domain has room; empty if none has."""
+    if not (names and context.groups):
+        return []
+    pod = context.waiting[-1]  # a leader, which is unlike the other members, is mostly the oldest
+    for domain in closed_domains_of(context.state, context.groups[0], pod, context.state.at):
+        if nodes := domain.fewest(lambda node: node.name in names):
+            return [node.name for node in nodes]
+    return []
 
 
 def uncordon_some(names: Sequence[str]) -> Remedy:
@@ -66,51 +84,57 @@ def remove_cordon(node: Manifest) -> None:
 
 
 def repair_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Repair as few nodes as are enough, of those that Kubernetes has tainted because of a problem."""
-    marked = _tainted(context, _is_mark)
-    yield from fewest_nodes(context, prover, marked, lambda names: repair_some(context, names))
+    """Repair as few nodes as are enough, of those with a taint that reports a fault."""
+    alike, facts = context.nodes_by_taints.items(), context.state.nodes.facts
+    faulty = (name for (taints, _), names in alike if any(map(_is_fault, taints)) for name in names)
+    yield from fewest_nodes(context, prover, faulty, lambda names: reopen_some(list(map(facts, names))))
 
 
-def _tainted(context: SearchContext, matches: Callable[[Taint], bool]) -> list[str]:
-    """The nodes with a taint that `matches`, sorted."""
-    alike = context.nodes_by_taints.items()
-    return sorted(name for (taints, _), names in alike if any(map(matches, taints)) for name in names)
+def _is_fault(taint: Taint) -> bool:
+    return taint.effect != PREFER_NO_SCHEDULE and reports_fault(taint)
 
 
-def has_problem_taints_only(context: SearchContext, name: str) -> bool:
-    """Whether a node has taints that report a problem, and no others that could keep Pods off."""
-    taints = [taint for taint in context.state.nodes.facts(name).taints if taint.effect != PREFER_NO_SCHEDULE]
-    return bool(taints) and all(map(_is_mark, taints))
+def can_reopen(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:
+    """Whether no taint would keep Pods with `tolerations` off `node` after `reopen_some`."""
+    staying = (taint for taint in node.taints if taint.key != CORDON.key and not _is_fault(taint))
+    return all(taint.effect == PREFER_NO_SCHEDULE or tolerated(taint, tolerations) for taint in staying)
 
 
-def _marks(context: SearchContext, name: str) -> list[Taint]:
-    """The taints of a node that report a problem."""
-    return [taint for taint in context.state.nodes.facts(name).taints if _is_mark(taint)]
+def reopen_some(nodes: Sequence[NodeFacts]) -> Remedy:
+    """The change that repairs and uncordons `nodes`. A health checker often sets a taint and a cordon."""
+    changes = []
+    if faulty := [node for node in nodes if any(map(_is_fault, node.taints))]:
+        changes.append(_repair(faulty))
+    if cordoned := [node.name for node in nodes if _is_cordoned(node.taints, node.unschedulable)]:
+        changes.append(uncordon_some(cordoned))
+    return together(*changes)
 
 
-def _is_mark(taint: Taint) -> bool:
-    return taint.key.startswith(_MARKS) and taint.key != CORDON.key and taint.effect != PREFER_NO_SCHEDULE
-
-
-def repair_some(context: SearchContext, names: Sequence[str]) -> Remedy:
-    """The change that repairs nodes, so that Kubernetes removes their taints."""
-    taints = list(dict.fromkeys(written(taint) for name in names for taint in _marks(context, name)))
-    nodes = number_of(len(names), "node", "nodes")
-    word = number_of(len(taints), "taint", "taints")
+def _repair(nodes: Sequence[NodeFacts]) -> Remedy:
+    names = [node.name for node in nodes]
+    faults = dict.fromkeys(taint for node in nodes for taint in node.taints if _is_fault(taint))
+    taints = f"{number_of(len(faults), 'taint', 'taints')} {named(map(written, faults))}"
+    rest = f" ({taints})" if all(map(follows_condition, faults)) else f", then remove the {taints}"
     return Remedy(
         kind="untaint",
-        phrase=(f"repair {nodes} {named(names)} ({word} {named(taints)})",),
-        edits=tuple(ChangeObject("Node", name, remove_problem_taints) for name in names),
+        phrase=(f"repair {number_of(len(names), 'node', 'nodes')} {named(names)}{rest}",),
+        edits=tuple(
+            ChangeObject("Node", name, lambda node: _remove_taints(node, _is_fault)) for name in names
+        ),
         subjects=tuple(f"Node/{name}" for name in names),
-        before=", ".join(taints),
+        before=", ".join(map(written, faults)),
     )
 
 
 def remove_problem_taints(node: Manifest) -> None:
-    """Remove the taints that report a problem from a node."""
+    """Remove the taints that a new node of the same pool would not have."""
+    _remove_taints(node, lambda taint: not may_be_tolerated(taint))
+
+
+def _remove_taints(node: Manifest, matches: Callable[[Taint], bool]) -> None:
     spec = node.get("spec") or {}
-    if "taints" in spec:
-        spec["taints"] = [taint for taint in spec["taints"] if not _is_mark(taint_of(taint))]
+    if spec.get("taints"):
+        spec["taints"] = [taint for taint in spec["taints"] if not matches(taint_of(taint))]
 
 
 def tolerate(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
@@ -123,11 +147,11 @@ def tolerate(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
 
 
 def _untolerated(context: SearchContext) -> list[Taint]:
-    """The taints set by users that keep a waiting Pod off a node, each once."""
+    """The taints that keep a waiting Pod off a node and may be tolerated, each once."""
     taints: dict[Taint, None] = {}
     for of_nodes, _ in context.nodes_by_taints:
         for taint in of_nodes:
-            chosen = taint.effect != PREFER_NO_SCHEDULE and not taint.key.startswith(_MARKS)
+            chosen = taint.effect != PREFER_NO_SCHEDULE and may_be_tolerated(taint)
             if chosen and _keeps_off(context, taint):
                 taints[taint] = None
     return list(taints)

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from ganger.domain.counterfactuals.changes import together
-from ganger.domain.counterfactuals.cordons import has_problem_taints_only, repair_some, uncordon_some
+from ganger.domain.counterfactuals.cordons import can_reopen, reopen_some, uncordon_some
 from ganger.domain.counterfactuals.deletions import delete_owners
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
@@ -12,6 +12,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.misfits.nearly_suitable import NearNode, Suitability
 from ganger.domain.findings.finding import Remedy
+from ganger.domain.state.objects import Pod
 
 _MOST_NODES = 16
 
@@ -31,16 +32,16 @@ def _nodes(context: SearchContext) -> list[NearNode]:
     try:
         for pod in first_of_shape.values():
             for near in Suitability(context.state, pod, context.state.at).near:
-                if _can_clear(context, near):
+                if _can_clear(context, near, pod):
                     found.setdefault(near.node, near)
     except PluginError:
         return []
     return sorted(found.values(), key=lambda near: (near.effort, len(near.pods)))
 
 
-def _can_clear(context: SearchContext, near: NearNode) -> bool:
+def _can_clear(context: SearchContext, near: NearNode, pod: Pod) -> bool:
     if near.kind is CauseKind.TAINTS:
-        return has_problem_taints_only(context, near.node)
+        return can_reopen(context.state.nodes.facts(near.node), pod.spec.shape.tolerations)
     return near.kind is CauseKind.CORDONS or bool(near.pods)
 
 
@@ -52,5 +53,5 @@ def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
     if pods := [pod for near in nodes for pod in near.pods]:
         changes.append(delete_owners(context, pods))
     if tainted := [near.node for near in nodes if near.kind is CauseKind.TAINTS]:
-        changes.append(repair_some(context, tainted))
+        changes.append(reopen_some([context.state.nodes.facts(name) for name in tainted]))
     return together(*changes)

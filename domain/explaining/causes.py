@@ -7,14 +7,19 @@ from msgspec.structs import replace
 from ganger.domain.explaining.analysis import RootCause
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
-from ganger.domain.explaining.misfits.nearly_suitable import clauses, suitability
+from ganger.domain.explaining.misfits.closed_nodes import closed_clauses, closed_domains_of
+from ganger.domain.explaining.misfits.nearly_suitable import (
+    clauses,
+    suitability,
+    waiting_pod,
+)
 from ganger.domain.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of
 from ganger.domain.explaining.next_try import missing_below
 from ganger.domain.explaining.question import Question
 from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.explaining.topology_domains import best_domain, domains_line, kind_of_domain
 from ganger.domain.explaining.uncounted_members import uncounted
-from ganger.domain.findings.phrase import phrase
+from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.log.events import GroupFinding, ShapeFinding
@@ -146,6 +151,8 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding], now: 
         said = (text, *_where_others_run(state, last), *(misfit.reasons if misfit.kind in _OF_CLAIMS else ()))
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
     first, *more = misfit.clauses
+    if held is not None and held.placements and not misfit.on_nodes:
+        more += _closed_nodes(state, held, shapes, now)
     if not last.placements and (where := _inside(path)):
         first = (*first, f",{where}")
     return RootCause(
@@ -159,6 +166,16 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding], now: 
         domain=domain,
         topology_key=None if held is None else held.topology_key,
     )
+
+
+def _closed_nodes(state: State, held: GroupFinding, shapes: Sequence[ShapeFinding], now: int) -> list[Phrase]:
+    """The tainted or cordoned nodes that keep the group `held` out of a domain in which it was tried."""
+    group, pod = state.group_of(held.group), waiting_pod(state, shapes[0]) if shapes else None
+    if group is None or pod is None:
+        return []
+    tried = {each.domain for each in held.placements}
+    found = [each for each in closed_domains_of(state, group, pod, now) if each.name in tried]
+    return closed_clauses(found[0], held.topology_key, pod.spec.shape.tolerations) if found else []
 
 
 def _inside(path: Sequence[GroupFinding]) -> str:

@@ -4,7 +4,7 @@ Pods. In each of the three, tested ones come first, and then the least harmful."
 import enum
 from typing import Final
 
-from ganger.domain.findings.edits import ChangeObject, RecreateObjects
+from ganger.domain.findings.edits import RecreateObjects
 from ganger.domain.findings.finding import Remedy
 
 
@@ -44,8 +44,6 @@ _HARM_OF: Final = {kind: harm for harm, kinds in _KINDS.items() for kind in kind
 def harm_of(remedy: Remedy) -> Harm:
     """The worst that `remedy` does besides stopping Pods. The kinds of a combined one are joined by `+`."""
     kinds = set(remedy.kind.split("+"))
-    if remedy.edits and all(isinstance(each, ChangeObject) and each.kind == "Pod" for each in remedy.edits):
-        kinds.discard("tolerate")  # a Pod that exists can get a toleration
     harm = max((_HARM_OF.get(kind, Harm.NOTHING) for kind in kinds), default=Harm.NOTHING)
     if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
         return max(harm, Harm.RECREATES)

@@ -14,6 +14,7 @@ from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
 from ganger.domain.findings.edits import Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
+from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, pods_named, so_many
 
@@ -112,11 +113,12 @@ def _looser(claims: _EqualClaims, taints: list[Taint]) -> Iterator[Remedy]:
 
 
 def _taints(objects: DeviceObjects) -> list[Taint]:
-    """The taints of drivers and of rules which keep requests off devices."""
+    """The taints of drivers and of rules which keep requests off devices, and report no fault."""
     devices = (device for one in objects.pools.slices.values() for device in one.devices)
     taints = {taint_of(taint) for device in devices for taint in device.get("taints") or ()}
     taints.update(rule.taint for rule in objects.taint_rules.values())
-    return sorted((taint for taint in taints if taint.effect in (NO_SCHEDULE, NO_EXECUTE)), key=written)
+    repelling = (taint for taint in taints if taint.effect in (NO_SCHEDULE, NO_EXECUTE))
+    return sorted(filter(may_be_tolerated, repelling), key=written)
 
 
 def _unselect(text: str, request: Manifest) -> None:

@@ -20,9 +20,10 @@ from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
+from ganger.domain.nodes.domain_room import NodeRoom
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.filter import all_verdicts
-from ganger.domain.nodes.node_columns import Mask, Whole
+from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Whole
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
 from ganger.domain.nodes.plugins.node_affinity import NodeAffinity
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
@@ -158,6 +159,12 @@ class Suitability:
         """How many such Pods each node has enough resources for."""
         return self._usage.capacity(self._shape, slice(None), limit=_ANY_NUMBER)
 
+    def lacks_pod_slots(self, count: int) -> bool:
+        """Whether fewer than `count` such Pods fit, and more would fit with more Pod slots."""
+        usage, slots = self._usage, self._usage.columns.column[PODS]
+        unlimited = self._room(lambda column: usage.free(column) + (_ANY_NUMBER if column == slots else 0))
+        return int(self.places[self.allowed].sum()) < min(count, int(unlimited[self.allowed].sum()))
+
     def largest(self, resource: str) -> int:
         """The most of `resource` that a node has which the Pod may use, free or not."""
         column = self._usage.columns.column.get(resource)
@@ -195,6 +202,21 @@ class Suitability:
         return tuple(
             sorted((each for each in found if each.node not in self._held), key=lambda near: near.effort)
         )
+
+    def room_around_closed_nodes(self, key: str) -> Iterator[NodeRoom]:
+        """The nodes of each domain of `key` in which only a taint or a cordon keeps the Pod off some node."""
+        usage = self._usage
+        if_empty, domains = self._room(usage.allocatable.__getitem__), usage.columns.domains(key)
+        suitable = (if_empty > 0) & (domains.of != NO_DOMAIN)
+        closed = np.zeros_like(suitable)
+        for verdict in eligibility(usage, self._shape).verdicts:
+            if verdict.filter in (TaintToleration.name, NodeUnschedulable.name):
+                closed |= verdict.refused
+            else:
+                suitable &= ~verdict.refused
+        for row in np.flatnonzero(suitable & np.isin(domains.of, domains.of[suitable & closed])).tolist():
+            node, now = usage.columns.facts[row], int(self.places[row])
+            yield NodeRoom(node, node.labels[key], now, int(if_empty[row]), bool(closed[row]))
 
     def reserved_by(self) -> list[Pod]:
         """The nominated Pods on those nodes which would have more room for the Pod without them."""
@@ -265,8 +287,17 @@ def suitability(state: State, shape: ShapeFinding, now: int) -> Suitability | No
     """
     if shape.total != len(state.node_records):
         return None
+    return suitability_for(state, waiting_pod(state, shape), now)
+
+
+def waiting_pod(state: State, shape: ShapeFinding) -> Pod | None:
+    """The first Pod of `shape` that still waits."""
     waiting = (state.pods[key] for key in shape.pods if key in state.pods)
-    pod = next((pod for pod in waiting if pod.node is None and not pod.terminal), None)
+    return next((pod for pod in waiting if pod.node is None and not pod.terminal), None)
+
+
+def suitability_for(state: State, pod: Pod | None, now: int) -> Suitability | None:
+    """None without a Pod, or if a plugin of another package cannot be used."""
     try:
         return None if pod is None else Suitability(state, pod, now)
     except PluginError:

@@ -3,14 +3,22 @@
 As a score: the fewer PreferNoSchedule taints that it does not tolerate, the better.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import numpy as np
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, PREFER_NO_SCHEDULE, Taint, tolerated, written
+from ganger.domain.kube.taints import (
+    NO_EXECUTE,
+    NO_SCHEDULE,
+    PREFER_NO_SCHEDULE,
+    Taint,
+    Toleration,
+    tolerated,
+    written,
+)
 from ganger.domain.kube.wording import named
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
@@ -39,19 +47,8 @@ class TaintToleration(NodeFilter, FactsScore):
         return bool(node.taints) and _repelled(node.taints, shape)
 
     def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
-        """The taints that it does not tolerate. That of a cordon is left to the filter for cordoned nodes."""
-        keys = {
-            taint.key: taint
-            for taint in node.taints
-            if taint.effect != PREFER_NO_SCHEDULE
-            and not tolerated(taint, shape.tolerations)
-            and not (node.unschedulable and taint.key == _CORDON)
-        }
-        for key, text in _NOT_READY.items():
-            if keys.keys() == {key}:
-                return NodeTrait("is", text)
-        what = "the taint" if len(keys) == 1 else "the taints"
-        return NodeTrait("has", f"{what} {named(map(written, keys.values()))}") if keys else None
+        """The taints that it does not tolerate."""
+        return taints_in_the_way(node, shape.tolerations)
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """As `rules_out`, for all nodes."""
@@ -85,6 +82,22 @@ class TaintToleration(NodeFilter, FactsScore):
             yield f"it does not tolerate the taint {written(taint)} of {named(compressed(names))}"
         if len(most_first) > _MOST:
             yield f"it does not tolerate {len(most_first) - _MOST} more taints"
+
+
+def taints_in_the_way(node: NodeFacts, tolerations: Sequence[Toleration]) -> NodeTrait | None:
+    """The taints that are not tolerated. That of a cordon is left to the filter for cordoned nodes."""
+    keys = {
+        taint.key: taint
+        for taint in node.taints
+        if taint.effect != PREFER_NO_SCHEDULE
+        and not tolerated(taint, tolerations)
+        and not (node.unschedulable and taint.key == _CORDON)
+    }
+    for key, text in _NOT_READY.items():
+        if keys.keys() == {key}:
+            return NodeTrait("is", text)
+    what = "the taint" if len(keys) == 1 else "the taints"
+    return NodeTrait("has", f"{what} {named(map(written, keys.values()))}") if keys else None
 
 
 def _repelled(taints: tuple[Taint, ...], shape: PodShape) -> bool:

@@ -12,6 +12,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY_TAINTS, tolerated
+from ganger.domain.nodes.domain_room import NodeRoom
 from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.quota.answers import TopologyQuestion
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
@@ -43,6 +44,14 @@ class TopologyRoom:
         """How many of `pods` fit now into each domain of their required level, by the value of its label."""
         freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
         return {name: sum(nodes.values()) for name, nodes in self._room(pods, flavor, freed).items()}
+
+    def nodes(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> Iterator[NodeRoom]:
+        """The room for `pods` on each node of `flavor` that they select, on closed nodes too."""
+        freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
+        asked = {**pods.requests, PODS: 1}.items()
+        for node, domain, is_open in self._selected(pods, flavor):
+            if_empty = pods_that_fit((int(node.allocatable.get(each, 0)), amount) for each, amount in asked)
+            yield NodeRoom(node, domain, self._room_on(node, pods, freed), if_empty, not is_open)
 
     def _freed(self, question: TopologyQuestion) -> _Freed:
         """Gives back what the Pods of absent Workloads use, and takes the room of those that lack Pods."""
@@ -84,36 +93,51 @@ class TopologyRoom:
 
     def _room(self, pods: KueuePodSet, name: str, freed: _Freed) -> Mapping[str, Mapping[str, int]]:
         """How many of `pods` each node takes, by domain. Without a required level, all are one domain."""
+        room: dict[str, dict[str, int]] = {}
+        for node, domain, is_open in self._selected(pods, name):
+            if is_open:
+                room.setdefault(domain, {})[node.name] = self._room_on(node, pods, freed)
+        return room
+
+    def _room_on(self, node: NodeFacts, pods: KueuePodSet, freed: _Freed) -> int:
+        used, more = self._state.nodes.used(node.name), freed.get(node.name, Counter())
+        return pods_that_fit(
+            (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each], amount)
+            for each, amount in {**pods.requests, PODS: 1}.items()
+        )
+
+    def _selected(self, pods: KueuePodSet, name: str) -> Iterator[tuple[NodeFacts, str, bool]]:
+        """Each node of a flavor that `pods` select, its domain, and whether it is open to them."""
         flavor, level = self._reading.objects.flavors[name], pods.required_topology
         levels = self._reading.levels.get(flavor.topology or "", ())
         if level is not None and level not in levels:
-            return {}
+            return
         if name not in self._nodes:
             self._nodes[name] = list(self._nodes_of(flavor, levels))
-        room: dict[str, dict[str, int]] = {}
+        by_node = levels[-1:] == (_HOSTNAME,)
         for node in self._nodes[name]:
-            if levels[-1:] != (_HOSTNAME,) or _allows(node, pods, flavor):
-                used, more = self._state.nodes.used(node.name), freed.get(node.name, Counter())
-                room.setdefault(node.labels[level] if level else "", {})[node.name] = pods_that_fit(
-                    (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each], amount)
-                    for each, amount in {**pods.requests, PODS: 1}.items()
-                )
-        return room
+            if not by_node or _selects(node, pods):
+                is_open = _is_ready(node) and (not by_node or _tolerates(node, pods, flavor))
+                yield node, node.labels[level] if level else "", is_open
 
     def _nodes_of(self, flavor: ResourceFlavor, levels: tuple[str, ...]) -> Iterator[NodeFacts]:
         for node in map(self._state.nodes.facts, self._state.nodes.names()):
-            is_ready = not node.unschedulable and not any(
-                each.key in NOT_READY_TAINTS for each in node.taints
-            )
             is_labelled = flavor.node_labels.items() <= node.labels.items()
-            if is_ready and is_labelled and all(each in node.labels for each in levels):
+            if is_labelled and all(each in node.labels for each in levels):
                 yield node
 
 
-def _allows(node: NodeFacts, pods: KueuePodSet, flavor: ResourceFlavor) -> bool:
+def _is_ready(node: NodeFacts) -> bool:
+    return not node.unschedulable and not any(each.key in NOT_READY_TAINTS for each in node.taints)
+
+
+def _tolerates(node: NodeFacts, pods: KueuePodSet, flavor: ResourceFlavor) -> bool:
     tolerations = (*pods.tolerations, *flavor.tolerations)
-    return (
-        all(tolerated(each, tolerations) for each in node.taints if each.effect in (NO_SCHEDULE, NO_EXECUTE))
-        and pods.node_selector.items() <= node.labels.items()
-        and (not pods.affinity or selects_node(pods.affinity, node.name, node.labels))
+    return all(
+        tolerated(each, tolerations) for each in node.taints if each.effect in (NO_SCHEDULE, NO_EXECUTE)
     )
+
+
+def _selects(node: NodeFacts, pods: KueuePodSet) -> bool:
+    has_labels = pods.node_selector.items() <= node.labels.items()
+    return has_labels and (not pods.affinity or selects_node(pods.affinity, node.name, node.labels))

@@ -8,14 +8,14 @@ from typing import Any, Final
 from ganger.domain.findings.commands import kubectl, kubectl_on, kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.taint_meanings import follows_condition
+from ganger.domain.kube.taints import taint_of
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.queries.why.case.case import Case
 from ganger.worker.object_views import record_of
 
 _SCHEDULING: Final = "scheduling.k8s.io"
-_SET_BY_KUBERNETES: Final = ("node.kubernetes.io/", "node.cloudprovider.kubernetes.io/")
-"""Such a taint comes back until its cause is repaired."""
 
 
 class _NoCommand(Exception):
@@ -78,7 +78,7 @@ def _of_node(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
         is_cordon = taint["key"] == CORDON.key
         if taint in (new["spec"].get("taints") or ()) or (is_cordon and old["spec"].get("unschedulable")):
             continue
-        if taint["key"].startswith(_SET_BY_KUBERNETES) and not is_cordon:
+        if follows_condition(taint_of(taint)):  # it comes back until its cause is repaired
             raise _NoCommand
         yield kubectl_on("taint", ref, f"{taint['key']}:{taint['effect']}-")
     had, has = (each["metadata"].get("labels") or {} for each in (old, new))

@@ -13,6 +13,7 @@ from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, tolerated
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
@@ -135,8 +136,8 @@ def _refused(case: Case) -> dict[PodShape, list[Pod]]:
 
 
 def _could_use(shape: PodShape, node: NodeFacts, room: Mapping[str, int]) -> bool:
-    """By requests, nodeSelector and taints. Those that Kubernetes sets go with a cordon or a problem."""
-    taints = (each for each in node.taints if not each.key.startswith("node.kubernetes.io/"))
+    """By requests, nodeSelector and taints. A repaired or new node has no taint of a cordon or fault."""
+    taints = filter(may_be_tolerated, node.taints)
     return (
         all(int(amount) <= room.get(name, 0) for name, amount in shape.requests)
         and all(node.labels.get(key) == value for key, value in shape.node_selector)

@@ -341,7 +341,8 @@ def test_the_domains_of_a_group() -> None:
     assert told.cause is not None
     assert (
         told.cause.text
-        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 node(s) were unschedulable"
+        == "0/3 racks fit: 2 Insufficient cpu (best: a, 7 free, 8 needed), 1 node(s) were unschedulable; "
+        "in rack b, b1 is cordoned"
     )
     assert (told.cause.domain, told.cause.resource, told.cause.topology_key) == ("a", "cpu", "rack")
     assert [(each.domain, each.nodes, each.scheduled, each.free, each.asked) for each in told.placements] == [
@@ -397,7 +398,7 @@ def test_a_domain_with_enough_in_pieces_too_small() -> None:
     assert told.cause.text == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
         "1 with enough cpu in sum, but not node by node "
-        "(best: a, 7 free, 7 needed), 1 node(s) were unschedulable"
+        "(best: a, 7 free, 7 needed), 1 node(s) were unschedulable; in rack b, b1 is cordoned"
     )
 
 

@@ -41,7 +41,7 @@ def claiming(members: int = 1, entries: list[Manifest] = OWN_GPU) -> list[Manife
 
 
 def taint_rule(name: str, of_pool: str) -> Manifest:
-    taint = {"key": "example.com/repair", "effect": "NoSchedule"}
+    taint = {"key": f"example.com/{name}", "effect": "NoSchedule"}
     return resource("DeviceTaintRule", name, deviceSelector={"pool": of_pool}, taint=taint)
 
 
@@ -83,8 +83,13 @@ CASES: dict[str, tuple[list[Manifest], list[Manifest], list[str]]] = {
     "only the taint rule in the way": (
         [*ONE_GPU, taint_rule("other", "n9"), taint_rule("repair", "n1")],
         claiming(),
+        ["repair the devices, then delete DeviceTaintRule repair", "add a node"],
+    ),
+    "a taint rule that reports no fault": (
+        [*ONE_GPU, taint_rule("reserved", "n1")],
+        claiming(),
         [
-            "delete DeviceTaintRule repair",
+            "delete DeviceTaintRule reserved",
             "add a node",
             "recreate ResourceClaimTemplate default/one with a tol",
         ],

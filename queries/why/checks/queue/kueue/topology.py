@@ -18,6 +18,7 @@ class QueueTopologyCheck(Check):
         if (queued := queued_workload(case)) is None or not queued.admission.no_topology:
             return
         from ganger.queries.why.case.job_size import fewer_pods
+        from ganger.queries.why.checks.queue.kueue.closed_nodes import about_closed_nodes
 
         sets = {each.name: each for each in queued.workload.pod_sets}
         clauses: list[Phrase] = []
@@ -37,6 +38,9 @@ class QueueTopologyCheck(Check):
                     (f"pod set {pods.name} requires one {level} for its {so_many(pods.count, 'Pod')}",)
                 )
             clauses.append((f"there is room for at most {room} of {pods.count}, in {where}",))
+            closed, reopening = about_closed_nodes(queued, pods, flavor)
+            clauses += closed
+            remedies += reopening
             if len(sets) == 1 and (smaller := fewer_pods(case, by=pods.count - room)):
                 remedies.append(smaller)
         together = ("its pod sets do not fit together into the topology of their flavors",)

@@ -1,0 +1,84 @@
+"""The closed nodes that keep a topology domain from fitting. A taint or a cordon closes a node to a Pod."""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple
+
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.explaining.misfits.nearly_suitable import NearNode, clauses, suitability_for
+from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.taints import Toleration
+from ganger.domain.nodes.domain_room import NodeRoom
+from ganger.domain.nodes.plugins.plugin import NodeTrait
+from ganger.domain.nodes.plugins.taint_toleration import taints_in_the_way
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.state import State
+
+
+class ClosedDomain(NamedTuple):
+    """A domain that lacks room for `missing` Pods, and its closed `nodes`, those with the most room first."""
+
+    name: str
+    missing: int
+    nodes: Sequence[NodeRoom]
+
+    @property
+    def fits_if_opened(self) -> bool:
+        return sum(each.now for each in self.nodes) >= self.missing
+
+    def fewest(self, can_open: Callable[[NodeFacts], bool]) -> list[NodeFacts]:
+        """The fewest nodes that can be opened and have the missing room; empty if all have too little."""
+        nodes, room = [], 0
+        for each in self.nodes:
+            if room < self.missing and can_open(each.node):
+                nodes.append(each.node)
+                room += each.now
+        return nodes if room >= self.missing else []
+
+
+def closed_domains_of(state: State, group: Group, pod: Pod, now: int) -> list[ClosedDomain]:
+    """`closed_domains` for the topology constraint of `group`. It counts the waiting Pods like `pod`."""
+    if group.topology_key is None or (nodes := suitability_for(state, pod, now)) is None:
+        return []
+    leaves = [state.members_of(leaf) for leaf in state.leaves_of(group.kind, group.key)]
+    needed = sum(state.pods[key].spec.shape == pod.spec.shape for each in leaves for key in each.pending)
+    if group.kind == POD_GROUP:
+        needed = min(needed, group.min_count - len(state.members_of(group.key).bound))
+    return closed_domains(nodes.room_around_closed_nodes(group.topology_key), needed)
+
+
+def closed_domains(nodes: Iterable[NodeRoom], needed: int) -> list[ClosedDomain]:
+    """The domains that need their closed nodes for `needed` Pods, the nearest to fitting first.
+
+    Such a domain would have enough room now with these nodes, or is too small without them even when empty.
+    A busy domain without any open node is left out: it is most likely another team's pool.
+    """
+    by_domain: dict[str, list[NodeRoom]] = {}
+    for each in nodes:
+        by_domain.setdefault(each.domain, []).append(each)
+    found = []
+    for name, every in by_domain.items():
+        usable = [each for each in every if not each.is_closed]
+        closed = [each for each in every if each.is_closed and each.if_empty]
+        closed.sort(key=lambda each: (-each.now, each.node.name))
+        domain = ClosedDomain(name, max(needed - sum(each.now for each in usable), 1), closed)
+        size, whole_size = (sum(each.if_empty for each in some) for some in (usable, every))
+        if domain.fits_if_opened or 0 < size < needed <= whole_size:
+            found.append(domain)
+    return sorted(found, key=lambda each: (not each.fits_if_opened, each.missing, each.name))
+
+
+def closed_clauses(domain: ClosedDomain, key: str | None, tolerations: Sequence[Toleration]) -> list[Phrase]:
+    """`in rack r1, n3 has the taint …`. Without a topology `key`, all nodes are one domain."""
+    first, *more = clauses((_obstacle(each.node, tolerations) for each in domain.nodes), most=2)
+    return [(f"in {kind_of_domain(key)} {domain.name}, ", *first) if key else first, *more]
+
+
+def _obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:
+    """A taint says more than a cordon. Kueue skips an unready node despite tolerations."""
+    if trait := taints_in_the_way(node, tolerations):
+        return NearNode(node.name, CauseKind.TAINTS, trait)
+    if node.unschedulable:
+        return NearNode(node.name, CauseKind.CORDONS, NodeTrait("is", "cordoned"))
+    return NearNode(node.name, CauseKind.TAINTS, NodeTrait("is", "not ready"))

@@ -1,0 +1,34 @@
+"""Which taints report a fault."""
+
+import pytest
+
+from ganger.domain.kube.taint_meanings import may_be_tolerated, reports_fault
+from ganger.domain.kube.taints import NO_SCHEDULE, Taint
+
+FAULTS = """
+nvidia.com/gpu-xid-error=true nvlink.health/link-down gpu.health/memory gpu.nvidia.com/xid=79
+gpu.nvidia.com/gpu-lost amd-gpu-unhealthy sagemaker.amazonaws.com/node-health-status=Unschedulable
+remediator.kubernetes.azure.com/unschedulable aiinfra/nccl-healthcheck=suspect medik8s.io/remediation
+autopilot.ibm.com/gpuhealth=EVICT node.kubernetes.io/disk-pressure node.kubernetes.io/out-of-service
+example.com/gpu-xid=79 hardware=faulty ecc-errors gpu=xid79 SysLogsXIDError pool=quarantine bad_gpu
+"""
+PURPOSES = """
+nvidia.com/gpu=present node-role.kubernetes.io/control-plane CriticalAddonsOnly reserved tier=default
+team=health dedicated=error-analysis health.example.com/gpu fault-tolerant=true hardware=h100 healthcare
+kubernetes.azure.com/scalesetpriority=spot failure-domain=a run=3ecc41 no-scale-down
+"""
+
+
+def taint(text):
+    key, _, value = text.partition("=")
+    return Taint(key, value, NO_SCHEDULE)
+
+
+@pytest.mark.parametrize("text", FAULTS.split())
+def test_a_fault_is_never_tolerated(text):
+    assert (reports_fault(taint(text)), may_be_tolerated(taint(text))) == (True, False)
+
+
+@pytest.mark.parametrize("text", PURPOSES.split())
+def test_a_taint_that_dedicates_nodes_is_no_fault(text):
+    assert (reports_fault(taint(text)), may_be_tolerated(taint(text))) == (False, True)
