@@ -10,7 +10,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.queries.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
 from support.questions.asking import case_of, codes, named_case
-from support.questions.creating import spec_of, thing
+from support.questions.creating import CREATED, spec_of, thing
 
 TRAIN = "Job/team/train"
 NO_IMAGE = {
@@ -78,6 +78,37 @@ def test_a_job_at_a_standstill_is_not_waited_for(waiting, other, words, command)
 )
 def test_a_job_that_may_end_is_waited_for(other):
     assert waits(asked([*behind_quota(), *other], after=5)) == ["wait until Job old has ended"]
+
+
+@pytest.mark.parametrize(("restarts", "is_waited_for"), [(6, True), (7, False)])
+def test_a_crash_loop_is_a_standstill_after_many_restarts(restarts, is_waited_for):
+    container = {
+        "name": "main",
+        "restartCount": restarts,
+        "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+        "lastState": {"terminated": {"exitCode": 1, "reason": "Error"}},
+    }
+    told = asked(
+        [*behind_quota(), *holder(pod_status={"phase": "Running", "containerStatuses": [container]})]
+    )
+    assert bool(waits(told)) is is_waited_for
+    assert ("Job old cannot start" in told.findings[0].text) is not is_waited_for
+
+
+def test_a_deadline_ends_a_standstill():
+    job, its_pod = holder(status={"startTime": CREATED}, pod_status=NO_IMAGE)
+    job["spec"]["activeDeadlineSeconds"] = 3600
+    told = asked([*behind_quota(), job, its_pod])
+    assert "it stays until its deadline" in told.findings[0].text
+    assert told.outlook != "stuck"
+
+
+def test_the_timeout_of_kueue_ends_a_standstill():
+    objects = named_case("own-queue-full")
+    find(objects, "Pod", "older")["status"] = NO_IMAGE
+    conditions = find(objects, "Workload", "job-older")["status"]["conditions"]
+    conditions.append(conditions[0] | {"type": "PodsReady", "status": "False"})
+    assert "until the timeout of Kueue's waitForPodsReady" in asked(objects, "Job/n02/train").findings[0].text
 
 
 def test_the_wait_is_for_the_job_that_runs():
