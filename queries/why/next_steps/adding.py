@@ -5,21 +5,29 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.domain.kube.resources import PODS, shortage
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.queries.why.checks.started import has_started
+from ganger.queries.why.checks.told_cause import with_told_cause
 
 
 def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings`, with their own steps. If no remedy may be enough, the first open cause gets a step."""
     if not (case.level and findings) or has_started(case, findings):
         return list(findings)
+    return without_forbidden_commands(case.state, _with_steps(case, findings))
+
+
+def _with_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     found = [_with(case, each, _own_steps(case, each)) for each in findings]
     causes = [each for each in found if (each.is_blocking or each.needs_change) and not each.repeats]
-    if found[0].status is Effect.UNKNOWN or any(not one.remains for each in found for one in each.remedies):
+    if any(not one.remains for each in found for one in each.remedies):
         return found
-    from ganger.queries.why.next_steps.by_code import STEPS, step_for
+    from ganger.queries.why.next_steps.by_code import STEPS, step_for, step_for_doubt
 
+    if (main := found[0]).status is Effect.UNKNOWN:
+        is_told = with_told_cause(case, found)[0].status is not Effect.UNKNOWN  # that cause has its own step
+        return found if is_told else [_with(case, main, [step_for_doubt(case, main)]), *found[1:]]
     for cause in causes:
         # A remedy after which only another cause remains has lifted its own cause.
         others = {each.summary for each in causes if each is not cause}
@@ -33,10 +41,11 @@ def _own_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     """The steps that are worth showing beside other remedies."""
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
-    if any(isinstance(part, str) and shortage(PODS) in part for part in finding.sentence):
+    if finding.code in ("scheduling.resources", "scheduling.room", "scheduling.topology"):
         from ganger.queries.why.next_steps.pod_slots import steps_for_pod_slots
 
-        return steps_for_pod_slots(case, finding)
+        if steps := steps_for_pod_slots(case, finding):
+            return steps
     if finding.code in ("scheduling.volumes", "scheduling.room") and case.state.volumes.claims:
         from ganger.queries.why.next_steps.volume_claims import steps_for_claims
 

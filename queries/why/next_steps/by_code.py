@@ -7,8 +7,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from ganger.domain.findings.commands import kubectl_on
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
+from ganger.live.advising.missing_rights import ASK_A_SERVER, forbidden_resources
+from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.controller.operators import KUEUE, logs_of, operator_of, operator_pod
 from ganger.queries.why.checks.controller.parts import failed_probe, look_at
@@ -79,6 +81,22 @@ def step_for(case: Case, finding: Finding) -> Remedy:
     return Remedy(
         kind="nextStep", phrase=(when, _OF_STAGES[finding.stage]), commands=_describing(case, finding)
     )
+
+
+def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
+    """Where to learn what ganger cannot tell. No change is advised, since no cause is known."""
+    is_unread = doubt.is_about_unread or doubt.topic is Topic.PODS_NOT_READ
+    if is_unread or not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(doubt.not_judged):
+        text = (
+            ASK_A_SERVER
+            if forbidden_resources(case.state)
+            else "ask again with the objects that were not read"
+        )
+    elif doubt.code in ("controller.managedElsewhere", "queue.sentElsewhere"):
+        text = "if the job was sent to another cluster, ask there; else read the log of its controller"
+    else:
+        return Remedy(kind="nextStep", phrase=(_OF_STAGES[doubt.stage],), commands=_describing(case, doubt))
+    return Remedy(kind="nextStep", phrase=(text,))
 
 
 def _pod_with_log(case: Case, finding: Finding) -> Ref | None:

@@ -1,14 +1,34 @@
 """Next steps for `Too many pods`: a node has as many Pods as its kubelet allows."""
 
+from collections import Counter
+from itertools import islice
+
+from ganger.domain.explaining.misfits.nearly_suitable import suitability_for
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.planned_pods import planned
+from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods
+
+_MOST_SHAPES = 4
 
 
 def steps_for_pod_slots(case: Case, finding: Finding) -> list[Remedy]:
     """None is tested: addresses may limit a node's Pods, and only a user knows which Pods can go."""
-    if case.state.observed is None:
+    if case.state.observed is None or not _lacks_slots(case):
         return []
     more = "add Pod slots: raise maxPods in the kubelet's configuration, if the node has spare IP addresses"
     free = "free Pod slots: remove Pods that are not needed; Pods that have ended use no slot"
     raising = Remedy(kind="raiseMaxPods", phrase=(more,))
     return [raising] if finding.never else [raising, Remedy(kind="delete", phrase=(free,))]
+
+
+def _lacks_slots(case: Case) -> bool:
+    """Whether Pod slots are what limits the job's Pods of some shape."""
+    for pods, is_ahead in unplaced_pods(case):
+        state = planned(case).trial.state if is_ahead else case.state
+        counts = Counter(pod.spec.shape for pod in pods)
+        for shape, pod in islice({pod.spec.shape: pod for pod in pods}.items(), _MOST_SHAPES):
+            nodes = suitability_for(state, pod, case.now)
+            if nodes is not None and nodes.lacks_pod_slots(counts[shape]):
+                return True
+    return False

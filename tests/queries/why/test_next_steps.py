@@ -6,6 +6,7 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.queries.why.checks.registry import checks_of
 from ganger.queries.why.next_steps.adding import with_next_steps
 from ganger.queries.why.next_steps.by_code import STEPS
+from support.objects.build import node
 from support.objects.job_objects import NODE, batch_job, pod
 from support.objects.volumes import claim, local_class, storage_class, volume, with_metadata
 from support.questions.asking import answer, case_of
@@ -27,6 +28,39 @@ def test_every_code_gets_an_untested_step(status, tried):
             bare = Finding(code=code, status=status, summary=(), clauses=(), remedies=tried)
             (found,) = with_next_steps(case, [bare])
             assert [each.proved for each in found.remedies if not each.remains] == [False], code
+
+
+@pytest.mark.parametrize(
+    ("code", "words"),
+    [
+        ("scheduling.notJudged", "scheduler's log"),
+        ("scheduling.room", "scheduler's log"),
+        ("queue.notRead", "ask again"),
+        ("queue.sentElsewhere", "other cluster"),
+    ],
+)
+def test_a_doubt_gets_a_place_to_look_and_no_change(code, words):
+    with case_of([NODE, batch_job(), pod("a", batch_job(), "Pending")], ASKED) as case:
+        (found,) = with_next_steps(case, [Finding(code=code, status=Effect.UNKNOWN, summary=(), clauses=())])
+    assert [words in "".join(each.phrase) for each in found.remedies] == [True]
+
+
+def test_pod_slots_are_no_step_on_a_node_that_is_too_small():
+    full = node("n", cpu="500m", pods=1)
+    assert "Pod slots" not in steps(
+        full, batch_job(), pod("b", batch_job("old")), pod("a", batch_job(), "Pending")
+    )
+
+
+def test_a_free_pod_slot_is_a_step_although_most_nodes_lack_cpu():
+    nodes = node("n", pods=1), node("a", cpu="100m"), node("b", cpu="100m")
+    assert "Pod slots" in steps(
+        *nodes, batch_job(), pod("b", batch_job("old")), pod("a", batch_job(), "Pending")
+    )
+
+
+def test_a_job_can_need_more_pod_slots_than_are_free():
+    assert "Pod slots" in steps(node("n", pods=2), batch_job(suspend=True, parallelism=3))
 
 
 def test_causes_that_each_have_their_remedy_get_no_other_step():

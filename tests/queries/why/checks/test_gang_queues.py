@@ -225,7 +225,9 @@ def test_a_node_outside_the_hyper_nodes_is_no_tested_remedy():
 def test_a_topology_that_was_not_read_is_not_judged(name, without, unread):
     told = answer(saved(name, without), TRAIN, forks=50)
     assert (told.not_judged[0], told.agrees, told.proof) == (unread, None, None)
-    assert [each.kind for each in told.would_help] == (["readWarning"] if name.startswith("kai") else [])
+    assert [each.kind for each in told.would_help] == [
+        "readWarning" if name.startswith("kai") else "nextStep"
+    ]
 
 
 def test_a_shared_gpu_with_room_is_not_judged():
