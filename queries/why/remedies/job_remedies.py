@@ -11,6 +11,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.changes import together
+from ganger.domain.creation.containers import containers_of
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
@@ -163,10 +164,11 @@ class _UsersObjects:
         """The spec of `template` with the requests that its Pods get."""
         spec: Manifest = deepcopy(template["spec"])
         created = as_created(self._case.state, self._case.ref.namespace, template)["spec"]
-        for container, made in zip(spec["containers"], created["containers"], strict=True):
-            resources = deepcopy(made.get("resources") or {})
-            requests = {**resources.get("limits", {}), **resources.get("requests", {})}
-            container["resources"] = {**resources, "requests": requests}
+        for holder, made in zip(
+            (spec, *containers_of(spec)), (created, *containers_of(created)), strict=True
+        ):
+            if resources := made.get("resources"):
+                holder["resources"] = resources
         return spec
 
     def _changes(self, roles: Sequence[PodRole], rewrite: Rewrite) -> bool:

@@ -106,3 +106,10 @@ def test_a_toleration_for_a_bare_pod_ranks_below_a_new_node():
     both = [node("a", gpu=1), node("b", gpu=1, taints=[POOL])]
     told = answer([*both, pod("other", gpu=1, node="a"), pod("p", gpu=1)], "Pod/default/p", forks=40)
     assert kinds(told)[:2] == ["addNodes", "tolerate"]
+
+
+def test_a_flavor_gets_no_toleration_for_a_fault():
+    objects = named_case("flavor-taint")
+    for spec in (each.get("spec") or {} for each in objects):
+        spec.update({field: [XID] for field in ("taints", "nodeTaints") if field in spec})
+    assert "tolerate" not in kinds(answer(objects, "Job/n16/train", forks=40))

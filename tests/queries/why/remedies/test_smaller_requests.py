@@ -45,3 +45,8 @@ MAIN, SMALL = container("main", 10), container("log", 1)
 def test_the_largest_requests_are_lowered(containers, rest, words, kind):
     (change,) = lowered({"containers": containers, **rest}, kind)
     assert change.startswith(f"lower the request for cpu {words} in ")
+
+
+def test_an_init_container_of_a_template_may_state_only_its_limit():
+    (change,) = lowered({"containers": [SMALL], "initContainers": [container("load", 10, "limits")]}, "Job")
+    assert "of init container load from 10 to 8" in change

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from ganger.domain.findings.finding import Remedy
+from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.enough_quota import enough_quota, lacking_quota
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
@@ -129,7 +130,7 @@ def _other_flavor(
     if any(each.grade is Grade.FITS for each in failed):
         yield changes.policy(queue.name, "flavorFungibility.preference", "BorrowingOverPreemption")
     for each in failed:
-        if (taint := each.taint) is not None:
+        if (taint := each.taint) is not None and may_be_tolerated(taint):
             spec = (object_of(queued.case.state, RESOURCE_FLAVOR, each.flavor) or {}).get("spec") or {}
             tolerations = [*(spec.get("tolerations") or ()), {"key": taint.key, "operator": "Exists"}]
             phrase = (f"add a toleration for {taint.key} to ResourceFlavor {each.flavor}",)
