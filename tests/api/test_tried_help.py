@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
 from ganger.queries.why.kept_help import MOST_KEPT, KeptAnswers
-from ganger.queries.why.remedies import help_search
+from ganger.queries.why.remedies import job_search
 from ganger.replay.comparing import tried_help
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
@@ -101,8 +101,8 @@ def test_a_simulation_has_a_limit(api: Api, at: int, monkeypatch: pytest.MonkeyP
 
 
 def test_pages_and_api_share_one_search(api: Api, at: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    search = Mock(wraps=help_search.help_on)
-    monkeypatch.setattr(help_search, "help_on", search)
+    search = Mock(wraps=job_search.help_on)
+    monkeypatch.setattr(job_search, "help_on", search)
     changes = api.get(f"{BOOK}{GANG}/why?at={at}")["wouldHelp"]
     assert search.call_count == 1
     assert len(_tried(api, f"/ui{GANG}?at={at}")) == len(changes)

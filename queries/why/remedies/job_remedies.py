@@ -22,6 +22,7 @@ from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.edit_commands import commands_for
 from ganger.queries.why.case.job_edits import deleting, in_templates
 from ganger.queries.why.case.job_size import (
     LOWER_MINIMUM,
@@ -33,7 +34,6 @@ from ganger.queries.why.case.job_size import (
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.remedies.edit_commands import commands_for
 from ganger.worker.object_views import record_of
 
 

@@ -113,7 +113,7 @@ def test_the_default_answer_shows_a_tested_remedy_within_its_lines(number, tmp_p
 
 def test_a_search_at_its_limit_has_found_nodes_and_says_what_it_did_not_try():
     cluster = BusyCluster(1, waiting=100, kueue=False)
-    told = answer(cluster.objects, cluster.waiting[-1].subject, forks=8)
+    told = answer(cluster.objects, cluster.waiting[-1].subject, forks=12)
     assert told.would_help_cut_off
     assert harmless(told)
     assert "a higher priority" in told.would_help_not_tried

@@ -11,9 +11,9 @@ from ganger.domain.findings.finding import Loss, Remedy
 from ganger.domain.findings.harm import least_harm_first
 from ganger.domain.findings.phrase import Audience
 from ganger.queries.why.answer.shown_remedies import helpful_changes
+from ganger.queries.why.case.edit_commands import commands_for
 from ganger.queries.why.case.planned_pods import ALL_ROLES, QueuePlacing, planned
 from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.remedies.edit_commands import commands_for
 from ganger.queries.why.remedies.proving import with_remedies
 from ganger.queries.why.remedies.side_effects import with_side_effects
 from ganger.replay.comparing.submitted_jobs import apply_any

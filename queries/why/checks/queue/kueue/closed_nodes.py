@@ -7,8 +7,8 @@ from ganger.domain.explaining.misfits.closed_nodes import closed_clauses, closed
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.objects import KueuePodSet
+from ganger.queries.why.case.edit_commands import commands_for
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.remedies.edit_commands import commands_for
 
 
 def about_closed_nodes(
