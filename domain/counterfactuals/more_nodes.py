@@ -91,14 +91,15 @@ def _too_many(model: str, number: int) -> Remedy:
 
 
 def _doubled(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
-    """Where counting cannot tell: twice as many nodes in each trial, for as long as rivals take them."""
+    """Where counting cannot tell: twice as many nodes in each trial, up to one node for each Pod."""
     most = min(context.rivals.pods + len(context.to_place), _MOST_TESTED)
-    for model in models[:1] if context.rivals.is_long or most > _MOST else ():
-        number = len(context.to_place)
-        while number < most:
-            number = min(2 * number, most)
-            if (proved := prover.prove(_add(context, model, number))) is not None:
-                return proved
+    if not models or (not context.rivals.is_long and most <= _MOST):
+        return None  # `_fewest` has searched all these numbers
+    number = len(context.to_place)
+    while number < most:
+        number = min(2 * number, most)
+        if (proved := prover.prove(_add(context, models[0], number))) is not None:
+            return proved
     return None
 
 

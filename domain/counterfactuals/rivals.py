@@ -110,6 +110,8 @@ class Rivalry:
     @cached_property
     def can_count(self) -> bool:
         """Whether counting resources tells if the job fits. The other methods need that."""
+        if self._state.config.added_plugins:
+            return False  # a filter of another package can read more of a Pod than a Demand has
         if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
             return False
         return bool(self._pods) and all(needs_only_resources(self._state, pod) for pod in self._pods)

@@ -62,6 +62,16 @@ def test_new_nodes_leave_room_for_a_whole_node_pod_however_small_rivals_are_spre
     assert (told.would_help[0].change, told.would_help[0].proved) == ("add 4 nodes like n", True)
 
 
+def test_new_nodes_cover_the_jobs_that_a_raised_resource_quota_lets_in():
+    hard = {"requests.cpu": "64"}
+    quota = thing("ResourceQuota", "cpu", spec={"hard": hard}, status={"hard": hard, "used": hard})
+    without_pods = [job(name, 64, 2)[0] for name in ("train", "rival")]
+    told = answer([NODE, quota, *job("large", 64, nodeName="n"), *without_pods], TRAIN, forks=200)
+    (both,) = (each for each in told.would_help if each.kind == "raiseQuota+addNodes")
+    assert both.proved
+    assert both.change.endswith("to 192, which also covers 1 other waiting job, and add 2 nodes like n")
+
+
 def test_pods_with_a_host_port_get_nodes_behind_a_long_line():
     waiting = [job(name, 1, 2) for name in ("train", *(f"rival{number}" for number in range(40)))]
     for _, pod in waiting:
