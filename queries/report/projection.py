@@ -13,13 +13,11 @@ import msgspec
 
 from ganger.domain.errors import Expired
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
-from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden
 from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces, unread_nodes
 from ganger.queries.past.gaps import OVERDUE_US, gaps_between
 from ganger.queries.past.timeline import DAY
@@ -53,6 +51,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
     """
+    cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
     is_list = observed is not None and observed.source in LISTS  # it begins with the oldest of all its jobs
     jobs, capacity = _of_memory(cluster) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0)
@@ -79,7 +78,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
             f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
         )
     lacks_pods = lacks_other_namespaces(cluster.state, for_certain=True)
-    if lacks_pods and not is_forbidden(cluster.state, POD):  # else the note about missing rights says it
+    if lacks_pods:
         notes.append("The Pods of some namespaces were not read, so their GPUs count as free.")
     lacks_nodes = (
         observed is not None and not cluster.state.node_records and unread_nodes(cluster, cluster.state)
