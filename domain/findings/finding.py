@@ -1,6 +1,7 @@
 """A finding: what keeps a job from starting at one stage of its way, and what would lift that."""
 
 import enum
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -180,10 +181,19 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         words, gap = list(self.summary), ": " if self.summary else ""
         for clause in self.clauses:
             words += (gap, *clause)
-            gap = " " if clause and str(clause[-1]).endswith(":") else "; "
+            gap = " " if _goes_on(clause) else "; "
         return tuple(words)
+
+    def with_early_clauses(self, more: Iterable[Phrase]) -> "Finding":
+        """This finding with `more` after its first fact, since a short answer cuts the last clauses."""
+        place = 2 if self.clauses and _goes_on(self.clauses[0]) else 1
+        return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
 
     @property
     def needs_change(self) -> bool:
         """Whether the job does not pass it, now or later, unless something changes."""
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
+
+
+def _goes_on(clause: Phrase) -> bool:
+    return bool(clause) and str(clause[-1]).endswith(":")

@@ -8,9 +8,8 @@ GPU operator, SageMaker HyperPod, AKS, Google's cluster health scanner, IBM's Au
 import re
 from typing import Final
 
-from ganger.domain.kube.taints import NOT_READY_TAINTS, Taint
+from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS, Taint
 
-_CORDON: Final = "node.kubernetes.io/unschedulable"
 _OF_CONDITIONS: Final = (
     *NOT_READY_TAINTS,
     "node.kubernetes.io/disk-pressure",
@@ -63,4 +62,4 @@ def follows_condition(taint: Taint) -> bool:
 
 def may_be_tolerated(taint: Taint) -> bool:
     """Whether a toleration is sound advice: `taint` tells what nodes are for, not what state they are in."""
-    return taint.key not in (_CORDON, *_OF_LEAVING_NODES) and not reports_fault(taint)
+    return taint.key not in (CORDON_KEY, *_OF_LEAVING_NODES) and not reports_fault(taint)

@@ -9,6 +9,7 @@ import msgspec
 NO_SCHEDULE = "NoSchedule"
 NO_EXECUTE = "NoExecute"
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
+CORDON_KEY = "node.kubernetes.io/unschedulable"
 NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
 """The keys of the taints of a node whose condition Ready is False or Unknown."""
 

@@ -1,6 +1,7 @@
 """The list of all jobs shares work among them, and still finds what `why` finds for each."""
 
 import pytest
+from msgspec.structs import replace
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.state import State
@@ -30,8 +31,20 @@ def test_each_job_has_the_findings_of_why(cluster):
     jobs = unstarted_jobs(cluster, cluster.state.copy(), cluster.state.at, None)
     assert len(jobs) == 9
     for each in jobs:
-        alone = why_job(cluster, Ref(each.job.kind, each.job.namespace, each.job.name), now=cluster.state.at)
-        assert each.findings == alone.findings
+        ref, now = Ref(each.job.kind, each.job.namespace, each.job.name), cluster.state.at
+        assert each.findings == why_job(cluster, ref, now=now, level=0).findings
+        assert each.findings == tuple(map(without_line, why_job(cluster, ref, now=now).findings))
+
+
+def without_line(finding):
+    """Only the answer about a single job tells of the other jobs that wait, and of the users."""
+    line = [
+        each
+        for each in finding.clauses
+        if each.startswith(("8 other jobs wait", "nvidia.com/gpu is used by"))
+    ]
+    clauses = tuple(each for each in finding.clauses if each not in line)
+    return replace(finding, clauses=clauses, text=finding.text.replace("; ".join(["", *line]), ""))
 
 
 def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):

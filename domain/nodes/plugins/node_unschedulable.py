@@ -4,11 +4,11 @@ import numpy as np
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.taints import NO_SCHEDULE, Taint, tolerated
+from ganger.domain.kube.taints import CORDON_KEY, NO_SCHEDULE, Taint, tolerated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 
-CORDON = Taint("node.kubernetes.io/unschedulable", "", NO_SCHEDULE)
+CORDON = Taint(CORDON_KEY, "", NO_SCHEDULE)
 
 
 class NodeUnschedulable(NodeFilter):

@@ -11,6 +11,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import (
+    CORDON_KEY,
     NO_EXECUTE,
     NO_SCHEDULE,
     PREFER_NO_SCHEDULE,
@@ -26,7 +27,6 @@ from ganger.domain.nodes.plugins.score_plugin import FactsScore, Points
 
 _MOST = 3
 
-_CORDON = "node.kubernetes.io/unschedulable"
 _NOT_READY = {
     "node.kubernetes.io/not-ready": "not ready",
     "node.kubernetes.io/unreachable": "not ready (its kubelet does not answer)",
@@ -91,7 +91,7 @@ def taints_in_the_way(node: NodeFacts, tolerations: Sequence[Toleration]) -> Nod
         for taint in node.taints
         if taint.effect != PREFER_NO_SCHEDULE
         and not tolerated(taint, tolerations)
-        and not (node.unschedulable and taint.key == _CORDON)
+        and not (node.unschedulable and taint.key == CORDON_KEY)
     }
     for key, text in _NOT_READY.items():
         if keys.keys() == {key}:

@@ -37,8 +37,7 @@ def with_turn(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     elif main.code in _OF_NODES and main.resource and not main.never:
         clauses = list(_line_for_nodes(case, main.resource))
         is_in_line = bool(clauses)
-        place = 2 if str(main.clauses[0][-1]).endswith(":") else 1
-        main = replace(main, clauses=(*main.clauses[:place], *clauses, *main.clauses[place:]))
+        main = main.with_early_clauses(clauses)
     else:
         return list(findings)
     if is_in_line and all(map(_passes_in_time, findings)) and _fits_when_jobs_end(case):

@@ -56,14 +56,8 @@ def with_standstills(
     steps = list(_remedies(told)) if enough or not can_wait else []
     kept = (each for each in finding.remedies if can_wait or each.kind not in _WAITS)
     may_end = None if all(each.has_time_limit for each in told) else False
-    place = 2 if finding.clauses and str(finding.clauses[0][-1]).endswith(":") else 1
     return replace(
-        finding,
-        clauses=(
-            *finding.clauses[:place],
-            *clauses,
-            *finding.clauses[place:],
-        ),  # a short answer cuts the last
+        finding.with_early_clauses(clauses),
         remedies=(*steps, *kept),
         is_used_by_others=finding.is_used_by_others if can_wait else may_end,
     )

@@ -134,7 +134,7 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         remedies = (Remedy(kind="checkController", phrase=(look,)),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
-    elif "workloads.kueue.x-k8s.io" in forbidden_resources(case.state):
+    elif KUEUE_WORKLOAD.kind.resource in forbidden_resources(case.state):
         clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
     elif case.has_read(KUEUE_WORKLOAD):
         clauses = [waits, ("Kueue has created no Workload for it",)]
