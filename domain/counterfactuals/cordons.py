@@ -12,7 +12,9 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taint_meanings import follows_condition, may_be_tolerated, reports_fault
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, Toleration, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, number_of
-from ganger.domain.nodes.plugins.node_unschedulable import CORDON
+from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
+from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 
 _MOST_NODES = 64
 _MOST_TAINTS = 8
@@ -39,14 +41,25 @@ def fewest_nodes(
     nodes: Iterable[str],
     make: Callable[[Sequence[str]], Remedy],
 ) -> Iterator[Remedy]:
-    """The change that `make`s as few of `nodes` usable as are enough. Those with more room come first."""
+    """The change that `make`s as few of `nodes` usable as are enough.
+
+    Nodes that suit the Pods but for taints and cordons come first, and of these the nodes with more room.
+    """
     every = list(nodes)
     ordered, enough = context.shortfall.roomiest(every, _MOST_NODES)
+    suitable, needed = context.shortfall.roomiest(_suitable(context, every), _MOST_NODES)
+    ordered, enough = list(dict.fromkeys((*suitable, *ordered))), needed or enough
     if first := _completing_a_domain(context, set(every)):
         ordered, enough = list(dict.fromkeys((*first, *ordered))), len(first)
     proved = prover.fewest(ordered, lambda names: make(sorted(names)), guess=enough)
     if proved is not None:
         yield proved
+
+
+def _suitable(context: SearchContext, names: Iterable[str]) -> Iterator[str]:
+    """The nodes that a waiting Pod could use without their taints and cordons."""
+    closing, facts = (NodeUnschedulable.name, TaintToleration.name), context.state.nodes.facts
+    return (name for name in names if any(could_have(facts(name), each, closing) for each in context.shapes))
 
 
 def _completing_a_domain(context: SearchContext, names: set[str]) -> list[str]:

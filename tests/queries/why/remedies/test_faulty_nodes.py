@@ -113,3 +113,15 @@ def test_a_flavor_gets_no_toleration_for_a_fault():
     for spec in (each.get("spec") or {} for each in objects):
         spec.update({field: [XID] for field in ("taints", "nodeTaints") if field in spec})
     assert "tolerate" not in kinds(answer(objects, "Job/n16/train", forks=40))
+
+
+@pytest.mark.parametrize("spec", [{"taints": [XID]}, {"unschedulable": True}])
+def test_nodes_of_other_pools_stay_closed_although_their_jobs_wait(spec):
+    objects = []
+    for pool in "abcdefgh":
+        closed, waiting = node(pool, gpu=8, labels={"pool": pool}), pod(pool, gpu=8)
+        waiting["spec"]["nodeSelector"] = {"pool": pool}
+        objects += [closed | {"spec": spec}, waiting]
+    first = answer(objects, "Pod/default/g", forks=60).would_help[0]
+    assert (first.proved, len(first.commands)) == (True, 1)
+    assert " node g" in first.change
