@@ -28,7 +28,7 @@ def findings_of(case: Case) -> list[Finding]:
     for check in every:
         if check.is_last_resort and not any(finding.is_blocking for finding in found):
             found += check.run(case)
-    found = without_forbidden_commands(case.state, found)
+    found = without_forbidden_commands(case.state, _without_useless_placement(found))
     unread = [finding for stage, some in checks.items() for finding in _not_read(case, stage, some)]
     if _depends_on_unread_pods(case, found):
         ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))
@@ -40,6 +40,13 @@ def findings_of(case: Case) -> list[Finding]:
     if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
         found = [each for each in found if each.not_judged != (QUOTA,)]
     return headline_first([*found, *unread])
+
+
+def _without_useless_placement(found: Sequence[Finding]) -> Sequence[Finding]:
+    """A worker whose leader has ended for good needs no node. So no room is searched or advised for it."""
+    if any((each.code, each.status) == ("startup.leaderEnded", Effect.BLOCKS) for each in found):
+        return [each for each in found if each.stage is not Stage.SCHEDULING]
+    return found
 
 
 def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:

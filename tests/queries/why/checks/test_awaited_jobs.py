@@ -206,6 +206,15 @@ def test_a_worker_whose_leader_has_ended(kind, by_pod):
     assert "startup.leaderEnded" not in dict(codes(asked(training(*kind, "Running"), subject)))
 
 
+@pytest.mark.parametrize("subject", ["Pod/team/worker", "PyTorchJob/team/train"])
+def test_no_room_is_made_for_a_worker_whose_leader_has_ended(subject):
+    *objects, worker = training(*PYTORCH, "Succeeded")
+    worker["spec"] = TEMPLATE["spec"] | {"nodeSelector": {"pool": "none"}}
+    told = asked([*objects, worker | {"status": {"phase": "Pending"}}], subject)
+    assert told.findings[0].summary == "its master has already ended"
+    assert [each.kind for each in told.would_help] == ["readLogs"]
+
+
 def test_a_job_that_has_succeeded_notes_its_leftover_pods():
     told = asked(training(*PYTORCH, "Succeeded", condition("Succeeded")), "PyTorchJob/team/train")
     assert told.started
