@@ -10,6 +10,7 @@ from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import NOT_READY_TAINTS, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import lacks_other_namespaces
 
 LISTED = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
 """The kinds that have a list."""
@@ -64,6 +65,8 @@ def listing(
 ) -> Listing:
     """At most `limit` objects that the user `sees` after the key `after`, with their lanes at `now` (µs)."""
     heads, keys, row = _LISTS[kind.name]
+    if kind.name == NODE.name and lacks_other_namespaces(state, for_certain=True):
+        heads = ("Pods, at least", "free, at most")
     found = sorted(key for key in keys(state) if key > after and sees(f"{kind.name}/{key}"))
     rows = tuple(Row(f"{kind.name}/{key}", key, *row(state, key, now)) for key in found[:limit])
     return Listing(heads, rows, found[limit - 1] if len(found) > limit else None)

@@ -2,6 +2,9 @@
 
 from collections.abc import Iterator
 from itertools import takewhile
+from typing import Final
+
+from msgspec.structs import replace
 
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.analysis import Analysis
@@ -11,7 +14,7 @@ from ganger.domain.explaining.explain import attempt_at, explain, explain_delete
 from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.explaining.question import Binding, Evicted, ref_of
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
-from ganger.domain.kube.kinds import Kind, not_found
+from ganger.domain.kube.kinds import NODE, Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.log.envelope import decode_line
@@ -19,13 +22,16 @@ from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, rules_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import was_read
+from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
+from ganger.live.advising.unread_objects import lacks_other_namespaces, was_read
 from ganger.queries.lookup.find import found_in, namespaces_with
 from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
 from ganger.store.chain import StoredEvent
 from ganger.store.tables import ATTEMPT
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
+
+_UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not counted, so less may be free"
 
 
 def with_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
@@ -91,7 +97,7 @@ class PastCluster:
         attempt = self.attempt(kind, record)
         if attempt is not None and findings is not None:
             attempt = attempt._replace(findings=findings)
-        return explain(
+        told = explain(
             self.state,
             kind.name,
             record.key,
@@ -102,6 +108,9 @@ class PastCluster:
             next_step=next_step,
             unread_nodes=self.unread_nodes_of(record),
         )
+        if kind.name == NODE.name and lacks_other_namespaces(self.state, for_certain=True):
+            return replace(told, note=f"{told.note}; {_UNREAD_PODS}")
+        return told
 
     def unread_nodes_of(self, record: Record) -> frozenset[str]:
         """The Nodes of its Pods that were never read. They are not gone."""
@@ -218,6 +227,8 @@ class PastCluster:
     def _not_found(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]
         text = str(not_found(kind, name))
+        if is_forbidden(self.state, kind) and key.rpartition("/")[0] not in own_namespaces(self.state):
+            text = f'cannot tell whether {kind.name} "{name}" exists: {kind.plural} could not be read'
         if self.state.observed is None:
             begins, ends = self.cluster.log.begins_after(), self.state.position
             covered = f"which begins after position {begins}" if begins else f"up to position {ends}"

@@ -79,7 +79,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
         )
     lacks_pods = lacks_other_namespaces(cluster.state, for_certain=True)
     if lacks_pods:
-        notes.append("The Pods of some namespaces were not read, so their GPUs count as free.")
+        notes.append("The Pods of some namespaces were not read, so their jobs are not counted.")
     lacks_nodes = (
         observed is not None and not cluster.state.node_records and unread_nodes(cluster, cluster.state)
     )

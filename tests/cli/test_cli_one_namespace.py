@@ -4,14 +4,20 @@ import gzip
 import json
 import re
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
+from ganger.api.pages.lists import listing
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
+from ganger.domain.state.state import State
 from ganger.live.advising.missing_rights import refused_to_kubectl, sentences_about, summed_up
 from ganger.live.advising.unjudged_reasons import known_reasons
+from support.objects.job_objects import NODE as NODE_OBJECT
+from support.objects.job_objects import TEMPLATE
 from support.paths import REPO
 from support.questions.asking import REPORTS, report
+from support.questions.creating import thing
 from support.suite.rounds import sample
 
 FORBIDDEN_ADVICE = re.compile(r" -A\b|kubectl \w+ node|ganger dump|[Ss]ave ")
@@ -117,3 +123,59 @@ def test_nodes_with_unread_pods_are_not_said_to_have_room(ganger):
     out = ganger("why", "job/train", *saved(IN_KUEUE, "default", forbidden=())).out
     assert "its queue lacks quota" in out
     assert "cannot tell whether there is room" in out
+
+
+A_NODE = next(each["metadata"]["name"] for each in IN_KUEUE if each["kind"] == "Node")
+
+
+def test_a_node_may_have_less_free_than_is_shown(ganger):
+    out = ganger("why", f"node/{A_NODE}", *saved(IN_KUEUE, "default", forbidden=())).out
+    assert "less may be free" in " ".join(out.split())
+    assert (
+        "less may be" not in ganger("why", f"node/{A_NODE}", "-f", REPO / "examples/clusters/kueue.json").out
+    )
+
+
+def test_the_list_of_nodes_gives_upper_bounds():
+    state = State()
+    assert listing(state, NODE, 0, after="", limit=1, sees=bool).heads == ("Pods", "free")
+    state.observed = SimpleNamespace(lacks=tuple(sentences_about({POD: "team"}, ())))
+    assert listing(state, NODE, 0, after="", limit=1, sees=bool).heads == ("Pods, at least", "free, at most")
+
+
+def test_a_forbidden_node_is_not_said_to_be_missing(ganger):
+    err = ganger("why", f"node/{A_NODE}", *saved(IN_KUEUE, "default")).err
+    assert "not found" not in err
+    assert "nodes could not be read" in err
+
+
+def refused(message, *more, **spec):
+    """A Pod that the scheduler has refused with `message`."""
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable"}
+    condition["message"] = f"0/1 nodes are available: {message}."
+    status = {"phase": "Pending", "conditions": [condition]}
+    return [NODE_OBJECT, thing("Pod", "p", spec=TEMPLATE["spec"] | spec, status=status), *more]
+
+
+@pytest.mark.parametrize(
+    ("message", "step"),
+    [
+        ("1 Too many pods", "Pod slots"),
+        ("1 Too many pods, 1 Insufficient cpu", "request less"),
+        ("1 node(s) were unschedulable", "why the nodes are cordoned"),
+    ],
+)
+def test_the_step_suits_the_reason_of_the_scheduler(ganger, message, step):
+    assert step in ganger("why", "pod/p", *saved(refused(message), "team")).out
+
+
+def test_forbidden_storage_classes_are_not_said_to_be_missing(ganger):
+    wanted = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    objects = refused(
+        "pod has unbound immediate PersistentVolumeClaims",
+        thing("PersistentVolumeClaim", "data", spec=wanted),
+        volumes=[{"name": "d", "persistentVolumeClaim": {"claimName": "data"}}],
+    )
+    out = ganger("why", "pod/p", *saved(objects, "team", forbidden=())).out
+    assert "install a provisioner" not in out
+    assert "set a StorageClass in PersistentVolumeClaim data" in out

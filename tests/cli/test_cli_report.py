@@ -57,7 +57,7 @@ def test_a_running_cluster_counts_all_namespaces_that_can_be_read(ganger, folder
         part = json.loads(ganger("report", "-o", "json", "--kubeconfig", str(file)).out)
     assert [each["name"] for each in whole["groups"]] == ["default"]
     assert [each for each in part["notes"] if each not in whole["notes"]] == [
-        "The Pods of some namespaces were not read, so their GPUs count as free."
+        "The Pods of some namespaces were not read, so their jobs are not counted."
     ]
     assert (whole["knowsFreeGpus"], part["knowsFreeGpus"]) == (True, False)
 

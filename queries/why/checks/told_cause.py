@@ -25,8 +25,10 @@ _NEXT_STEPS: Final = {
     CauseKind.VOLUMES: "check the PersistentVolumeClaims of its Pods",
     CauseKind.RESOURCE_CLAIMS: "check the ResourceClaims of its Pods",
     CauseKind.TAINTS: "ask your administrator what the taints of the nodes mean",
+    CauseKind.CORDONS: "ask your administrator why the nodes are cordoned",
 }
-"""The first cause that a scheduler names gives the step. Taints are last: most clusters have some."""
+"""The first cause that a scheduler names gives the step. Most clusters have taints and cordons."""
+_FOR_POD_SLOTS: Final = "remove Pods that are not needed, or ask your administrator for more Pod slots"
 
 
 def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
@@ -74,9 +76,16 @@ def _refusal(case: Case, doubt: Finding) -> Finding | None:
     summary = (*pods, f" by {said.by}") if pods else (f"{said.by} refuses it",)
     reasons = known_reasons(said.message, unit.pods)
     says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
-    causes = causes_in(reasons)
-    step = next((step for cause, step in _NEXT_STEPS.items() if cause in causes), "")
-    return replace(_told(doubt.stage, summary, (f"{said.by} {says}",), step), said=said)
+    return replace(_told(doubt.stage, summary, (f"{said.by} {says}",), _step_for(reasons)), said=said)
+
+
+def _step_for(reasons: Sequence[str]) -> str:
+    """No smaller request helps on a node that lacks Pod slots."""
+    others = [each for each in reasons if "Too many pods" not in each]
+    causes = causes_in(others)
+    if len(others) < len(reasons) and CauseKind.RESOURCES not in causes:
+        return _FOR_POD_SLOTS
+    return next((step for cause, step in _NEXT_STEPS.items() if cause in causes), "")
 
 
 def _warning(case: Case, doubt: Finding) -> Finding | None:

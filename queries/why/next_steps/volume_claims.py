@@ -14,6 +14,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS, is_default_class
 from ganger.domain.kube.wording import named
+from ganger.domain.state.unread_claims import never_read
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.matching import available_volumes
 from ganger.queries.why.case.case import Case
@@ -54,7 +55,10 @@ def _steps(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
 def _without_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
     classes = case.state.volumes.classes
     usable = sorted(name for name, each in classes.items() if each.provisions)
+    is_unread = case.state.observed is not None and bool(never_read(case.state, STORAGE_CLASS))
     if wanted := claim.request.storage_class:
+        if is_unread:
+            return  # the class may well exist
         others = named(get_close_matches(wanted, classes, 1) or usable)
         instead = (", or create ", ref, f" again with a class that exists ({others})") if others else ()
         yield _step(f"create StorageClass {wanted}", *instead)
@@ -65,6 +69,8 @@ def _without_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Re
         yield _step("create ", ref, ' again with a StorageClass: the name "" turns off the default class')
     elif usable:
         yield from _giving_class(case, ref, usable)
+    elif is_unread:
+        yield _step("set a StorageClass in ", ref, ", or ask your administrator for a default StorageClass")
     else:
         yield _step("install a provisioner of volumes, and make its StorageClass the default")
     yield _new_volume(claim, ref)
