@@ -1,6 +1,7 @@
 """Nodes that accept no Pods: uncordon them, repair them, or tolerate their taints."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 
 from ganger.domain.counterfactuals.changes import of_pods, together
 from ganger.domain.counterfactuals.search_context import SearchContext
@@ -15,6 +16,7 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
+from ganger.domain.state.objects import Pod
 
 _MOST_NODES = 64
 _MOST_TAINTS = 8
@@ -152,33 +154,43 @@ def _remove_taints(node: Manifest, matches: Callable[[Taint], bool]) -> None:
 
 def tolerate(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Add a toleration to the waiting Pods, which is allowed for existing Pods."""
-    for taint in _untolerated(context)[:_MOST_TAINTS]:
-        proved = prover.prove(_tolerate(context, taint))
+    for taints in _untolerated(context)[:_MOST_TAINTS]:
+        proved = prover.prove(_tolerate(context, taints))
         if proved is not None:
             yield proved
             return
 
 
-def _untolerated(context: SearchContext) -> list[Taint]:
-    """The taints that keep a waiting Pod off a node and may be tolerated, each once."""
-    taints: dict[Taint, None] = {}
-    for of_nodes, _ in context.nodes_by_taints:
-        for taint in of_nodes:
-            chosen = taint.effect != PREFER_NO_SCHEDULE and may_be_tolerated(taint)
-            if chosen and _keeps_off(context, taint):
-                taints[taint] = None
-    return list(taints)
+def _untolerated(context: SearchContext) -> list[tuple[Taint, ...]]:
+    """For each kind of node, the taints that keep a waiting Pod off it and may be tolerated.
+
+    Those of suitable nodes come first, and then the fewest.
+    """
+    is_suitable: dict[tuple[Taint, ...], bool] = {}
+    for (of_nodes, _), names in context.nodes_by_taints.items():
+        sound = (each for each in of_nodes if each.effect != PREFER_NO_SCHEDULE and may_be_tolerated(each))
+        if taints := tuple(each for each in sound if _keeps_off(context, each)):
+            is_suitable[taints] = is_suitable.get(taints, False) or any(_suitable(context, names))
+    return sorted(is_suitable, key=lambda taints: (not is_suitable[taints], len(taints)))
 
 
 def _keeps_off(context: SearchContext, taint: Taint) -> bool:
     return any(not tolerated(taint, shape.tolerations) for shape in context.shapes)
 
 
-def _tolerate(context: SearchContext, taint: Taint) -> Remedy:
-    pods = [pod for pod in context.waiting if not tolerated(taint, pod.spec.shape.tolerations)]
-    edits = (ChangeObject("Pod", pod.key, lambda made: add_toleration(taint, made["spec"])) for pod in pods)
-    words = f"add a toleration for {written(taint)} to"
-    return of_pods(Remedy(kind="tolerate", phrase=(words,), edits=tuple(edits), after=written(taint)), pods)
+def _tolerate(context: SearchContext, taints: Sequence[Taint]) -> Remedy:
+    def lacking(pod: Pod) -> list[Taint]:
+        return [taint for taint in taints if not tolerated(taint, pod.spec.shape.tolerations)]
+
+    def add(missing: Sequence[Taint], made: Manifest) -> None:
+        for taint in missing:
+            add_toleration(taint, made["spec"])
+
+    pods = list(filter(lacking, context.waiting))
+    edits = tuple(ChangeObject("Pod", pod.key, partial(add, lacking(pod))) for pod in pods)
+    every = ", ".join(map(written, taints))
+    words = f"add {number_of(len(taints), 'a toleration', 'tolerations')} for {every} to"
+    return of_pods(Remedy(kind="tolerate", phrase=(words,), edits=edits, after=every), pods)
 
 
 def add_toleration(taint: Taint, spec: Manifest) -> None:

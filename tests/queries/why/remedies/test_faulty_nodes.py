@@ -125,3 +125,10 @@ def test_nodes_of_other_pools_stay_closed_although_their_jobs_wait(spec):
     first = answer(objects, "Pod/default/g", forks=60).would_help[0]
     assert (first.proved, len(first.commands)) == (True, 1)
     assert " node g" in first.change
+
+
+@pytest.mark.parametrize("other", [POOL | {"effect": "NoExecute"}, POOL | {"key": "spot"}])
+def test_all_taints_of_a_node_are_tolerated_at_once(other):
+    told = answer([node("n", gpu=1, taints=[POOL, other]), pod("p", gpu=1)], "Pod/default/p", forks=40)
+    (found,) = (each for each in told.would_help if each.kind == "tolerate")
+    assert (found.proved, "".join(found.commands).count('"key"')) == (True, 2)
