@@ -69,7 +69,9 @@ def _missed(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
     if runs.deadline == 0:
         return _always_late(top, summary)
     if runs.active and top.manifest["spec"].get("concurrencyPolicy") == "Forbid":
-        return _behind_job(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
+        found = _behind_job(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
+        # Later stages tell why its Pods wait, and the Pods of overlapping runs would wait, too.
+        return replace(found, remedies=()) if case.job.pending else found
     for said in case.said(top.uid):
         if said.reason in _OF_THE_SPEC or (said.reason in _OF_A_RUN and said.last >= due):
             return _warned(top, summary, said)

@@ -83,3 +83,12 @@ def test_a_refused_job_is_the_cause_if_it_was_for_the_missed_run(at, is_cause):
     told = answer([*objects, event], ASKED)
     assert ("controller.missedRuns", "blocks") in codes(told)
     assert (told.findings[0].said is not None) is is_cause
+
+
+def test_the_cause_of_a_waiting_job_is_not_left_to_the_user():
+    *objects, job, _ = after_a_run("01:30:00", concurrencyPolicy="Forbid", goes_on=True)
+    waiting = pod("a", job, "Pending")
+    waiting["spec"] = waiting["spec"] | {"nodeSelector": {"pool": "none"}}
+    told = answer([*objects, job, waiting], ASKED, forks=20)
+    assert told.would_help
+    assert not any("takes so long" in each.change or "overlap" in each.change for each in told.would_help)
