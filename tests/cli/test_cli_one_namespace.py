@@ -179,3 +179,11 @@ def test_forbidden_storage_classes_are_not_said_to_be_missing(ganger):
     out = ganger("why", "pod/p", *saved(objects, "team", forbidden=())).out
     assert "install a provisioner" not in out
     assert "set a StorageClass in PersistentVolumeClaim data" in out
+
+
+def test_a_user_who_may_only_list_nodes_is_not_told_to_change_them(ganger):
+    _, waiting = refused("1 node(s) were unschedulable")
+    cordoned = NODE_OBJECT | {"spec": {"unschedulable": True}}
+    out = ganger("why", "pod/p", *saved([cordoned, waiting], "team", forbidden=())).out
+    assert "for your administrator: uncordon" in out
+    assert "kubectl uncordon" not in out

@@ -12,6 +12,7 @@ from ganger.domain.state.state import State
 from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
 
 _ABOUT_NODES: Final = re.compile(r"kubectl (?:\w+ nodes?\b|cordon|uncordon|drain)")
+_CHANGES_NODES: Final = re.compile(r"kubectl (?:(?:label|patch|taint) nodes?\b|cordon|uncordon|drain)")
 _NAMESPACE: Final = re.compile(r" -n ([\w-]+)")
 
 
@@ -23,7 +24,8 @@ def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> lis
 
     def is_refused(command: str) -> bool:
         is_elsewhere = "-A" in command.split() or not own.issuperset(_NAMESPACE.findall(command))
-        return bool((own and is_elsewhere) or (lacks_nodes and _ABOUT_NODES.match(command)))
+        is_beyond_own = is_elsewhere or _CHANGES_NODES.match(command)
+        return bool((own and is_beyond_own) or (lacks_nodes and _ABOUT_NODES.match(command)))
 
     def allowed(remedy: Remedy) -> Remedy:
         if not any(map(is_refused, remedy.commands)):

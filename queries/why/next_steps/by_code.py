@@ -40,7 +40,7 @@ STEPS: Final[Mapping[str, str]] = {
     "scheduling.members": "submit the job again with members that agree in that field",
     "scheduling.minimum": "create the missing members, or lower the minimum",
     "scheduling.missingClaim": "create the ResourceClaim or its template, or correct it",
-    "scheduling.missingGroup": "create the missing group, or correct its name",
+    "scheduling.missingGroup": "create the missing group, or correct the references to groups",
     "scheduling.nodeComing": "if the node does not become ready, read the log of the autoscaler",
     "scheduling.nodesChosen": "if that lasts, check that the provisioner or the driver runs",
     "scheduling.plugin": "change what the plugin objects to, or the scheduler's configuration",

@@ -138,7 +138,7 @@ def _unexplained(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Fi
         clauses.insert(1, (f"{_DEADLINE} is {runs.deadline}, so a run that is later than that is skipped",))
         may_recover = not runs.misses_more or spec.get("concurrencyPolicy") == "Forbid"
         status = Effect.WAITS if may_recover else Effect.BLOCKS
-        found = replace(found, status=status, remedies=(_no_deadline(top), *found.remedies))
+        found = replace(found, status=status, remedies=(*found.remedies, _no_deadline(top)))
     elif "concurrencyPolicy" not in spec:  # an API server always sets it, but older records did not keep it
         clauses.append((f"its concurrencyPolicy and {_DEADLINE} were not read",))
         found = replace(found, is_used_by_others=None)

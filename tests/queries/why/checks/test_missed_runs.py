@@ -92,3 +92,8 @@ def test_the_cause_of_a_waiting_job_is_not_left_to_the_user():
     told = answer([*objects, job, waiting], ASKED, forks=20)
     assert told.would_help
     assert not any("takes so long" in each.change or "overlap" in each.change for each in told.would_help)
+
+
+def test_the_controller_is_checked_before_a_deadline_is_removed():
+    told = answer(after_a_run("02:30:00", startingDeadlineSeconds=600), ASKED, forks=5)
+    assert [each.kind for each in told.would_help] == ["checkController", "changeSchedule"]
