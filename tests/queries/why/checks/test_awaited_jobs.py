@@ -7,6 +7,7 @@ import pytest
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
+from ganger.live.reading.needed_kinds import listed_as
 from ganger.queries.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
 from support.questions.asking import case_of, codes, named_case
@@ -146,6 +147,18 @@ def test_a_workload_without_an_owner_is_not_waited_for():
     assert "kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)
 
 
+@pytest.mark.parametrize(
+    ("listed_in", "after", "is_deleted"),
+    [("", 120, True), ("n02", 120, True), ("other", 120, False), ("", 5, False)],
+)
+def test_only_a_list_of_the_jobs_proves_that_an_owner_is_deleted(listed_in, after, is_deleted):
+    with case_of(without_job(named_case("own-queue-full"), "older"), "Job/n02/train") as case:
+        case.cluster.state.listed.add((listed_as("batch", "Job"), listed_in))
+        told = why_job(case.cluster, case.ref, now=case.now + after * SECOND, budget=SearchBudget(30))
+    assert ("its owner Job older does not exist" in told.findings[0].text) is is_deleted
+    assert ("kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)) is is_deleted
+
+
 def test_the_workload_of_a_job_that_has_ended_is_left_over():
     objects = named_case("own-queue-full")
     find(objects, "Job", "older")["status"] = condition("Complete")
@@ -210,3 +223,13 @@ def test_a_job_that_has_succeeded_notes_its_leftover_pods():
     told = asked(training(*PYTORCH, "Succeeded", condition("Succeeded")), "PyTorchJob/team/train")
     assert told.started
     assert ("startup.podsLeftOver", "cleared") in codes(told)
+
+
+def test_the_holder_of_a_lock_cannot_start():
+    lock = "team/ConfigMap/limits/nightly"
+    job = made("Workflow", status={"phase": "Pending", "message": f"Waiting for {lock} lock."})
+    held = {"semaphore": {"holding": [{"semaphore": lock}]}}
+    other = made("Workflow", "first", status={"phase": "Running", "synchronization": held})
+    told = asked([NODE, job, other, pod("step", other) | {"status": NO_IMAGE}], "Workflow/team/train")
+    assert (waits(told), commands(told)) == ([], ["ganger why workflow/first -n team"])
+    assert "Workflow first cannot start: its Pod cannot get an image" in told.would_help[0].change
