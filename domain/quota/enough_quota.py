@@ -46,12 +46,13 @@ def enough_quota(
     must_pass = [*own, *ahead] if queue.queueing_strategy == "StrictFIFO" else own
     usual = {each.key: _request(draft, each, flavors) for each in must_pass}
     request = sum(usual.values(), Counter[Pair]())
-    pairs, rivals, counted = list(request), [*ahead, *others], 0
+    takers = _takers(draft, queue, request, ahead)
+    pairs, counted = list(request), 0
+    rivals = [*takers.values(), *(each for each in ahead if each.key not in takers), *others]
     tried: dict[Pair, int] | None = None
-    for count in _ever_more(len(ahead), len(rivals)):
-        for rival in rivals[counted:count]:  # a rival can take any of the raised flavors that suits it
-            in_each = (_request(draft, rival, [flavor]) for flavor in {pair.flavor: None for pair in pairs})
-            request += reduce(or_, in_each, Counter[Pair]()) - usual.get(rival.key, Counter())
+    for count in _ever_more(len(takers), len(ahead), len(rivals)):
+        for rival in rivals[counted:count]:
+            request += _request_in_any(draft, rival, pairs) - usual.get(rival.key, Counter())
         counted = count
         lacking = {pair: lacking_quota(tree, queue, pair, request[pair]) for pair in pairs}
         more = {pair: amount for pair, amount in sorted(lacking.items()) if amount}
@@ -80,9 +81,32 @@ def lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: Pair, request: int
     return request - free + max(0, beyond)
 
 
-def _ever_more(ahead: int, total: int) -> Iterator[int]:
-    """Numbers of rivals: none, those `ahead`, then steps that double."""
+def _takers(
+    draft: QuotaDraft, queue: ClusterQueue, request: Mapping[Pair, int], ahead: Sequence[KueueWorkload]
+) -> dict[str, KueueWorkload]:
+    """Those `ahead` that fit into the quota which is free for `request` and for the takers behind them."""
+    if queue.queueing_strategy == "StrictFIFO":
+        return {}
+    behind, takers = Counter(request), {}
+    free = {pair: draft.tree.free(queue.node, pair) for pair in request}
+    for rival in reversed(ahead):
+        asks = _request_in_any(draft, rival, request)
+        if all(asks[pair] <= max(behind[pair], free[pair]) for pair in request):
+            takers[rival.key] = rival
+            behind += asks
+    return takers
+
+
+def _request_in_any(draft: QuotaDraft, rival: KueueWorkload, pairs: Collection[Pair]) -> Counter[Pair]:
+    """A rival can take any of the raised flavors that suits it."""
+    in_each = (_request(draft, rival, [flavor]) for flavor in {pair.flavor: None for pair in pairs})
+    return reduce(or_, in_each, Counter[Pair]())
+
+
+def _ever_more(takers: int, ahead: int, total: int) -> Iterator[int]:
+    """Numbers of rivals: none, the `takers`, all those `ahead`, then steps that double."""
     yield 0
+    yield takers
     count, step = ahead, max(ahead // 4, total // 64, 1)
     while count < total:
         yield count
