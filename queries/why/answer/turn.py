@@ -10,7 +10,7 @@ from ganger.domain.counterfactuals.rivals import needs_only_resources
 from ganger.domain.explaining.waiting.contention import entity_waits_since
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Private, Ref, few_of
-from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.state.objects import POD_GROUP
@@ -34,6 +34,8 @@ def with_turn(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     main, queued = findings[0], queued_workload(case)
     if main.code in _OF_KUEUE and queued is not None:
         is_in_line = _gets_quota_in_turn(queued)  # the checks of Kueue have named the other jobs
+        if main.code == "queue.topology":
+            main = replace(main, clauses=(*main.clauses, *_users_of_flavor(queued)))
     elif main.code in _OF_NODES and main.resource and not main.never:
         clauses = list(_line_for_nodes(case, main.resource))
         is_in_line = bool(clauses)
@@ -97,6 +99,18 @@ def _users(case: Case, resource: str, nodes: set[str], own_job: Ref) -> Iterator
         largest = sorted(used, key=lambda job: (-used[job], job))
         users = ((job, Private(job, f" ({readable(resource, used[job])})", "")) for job in largest)
         yield f"{resource} is used by ", *few_of(users)
+
+
+def _users_of_flavor(queued: "QueuedWorkload") -> Iterator[Phrase]:
+    """The jobs that use its scarcest resource on the nodes of a flavor in whose topology it finds no room."""
+    chosen = (each for each in queued.admission.grades if each.chosen)
+    pairs = [
+        one.pair for each in chosen if queued.objects.flavors[each.flavor].topology for one in each.resources
+    ]
+    if pairs:
+        flavor, resource = min(pairs, key=lambda pair: scarce_first(pair.resource))
+        nodes = {node.name for node in queued.nodes_of(flavor)}
+        yield from _users(queued.case, resource, nodes, queued.case.ref)
 
 
 def _gets_quota_in_turn(queued: "QueuedWorkload") -> bool:

@@ -8,9 +8,11 @@ import pytest
 
 from ganger.queries.why.case.warnings import warnings_about
 from support.commands.cli_world import Ganger
+from support.objects.busy_clusters import BusyCluster
 from support.objects.job_objects import batch_job, pod
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes
+from support.questions.creating import spec_of
 
 NAMED = TESTS / "saved_clusters" / "quota" / "named"
 NO_CHANGE_ON_A_COPY = {"admission-check-pending"}
@@ -152,3 +154,45 @@ def test_pods_that_are_not_ready_are_a_warning_only_after_the_admission(is_admit
     )
     with case_of(objects, f"Job/n02/{name}") as case:
         assert ("WaitForStart" in [each.said.reason for each in warnings_about(case)]) == is_admitted
+
+
+def add_earlier_workload(objects, name, count=None):
+    """A copy of the waiting Workload of Job train, which is ahead of it."""
+    own = next(each for each in objects if each["kind"] == "Workload" and "train" in each["metadata"]["name"])
+    metadata = {"name": name, "uid": name, "creationTimestamp": "2020-01-01T00:00:00Z"}
+    sets = [each | {"count": count or each["count"]} for each in own["spec"]["podSets"]]
+    status = {"conditions": own["status"]["conditions"]}
+    metadata["namespace"] = own["metadata"]["namespace"]
+    objects.append(own | {"metadata": metadata, "spec": own["spec"] | {"podSets": sets}, "status": status})
+
+
+def test_a_raise_leaves_out_the_jobs_ahead_that_are_too_large_to_take_it():
+    def raised(*counts):
+        objects = objects_of("own-queue-full")
+        for number, count in enumerate(counts):
+            add_earlier_workload(objects, f"ahead-{number}", count)
+        told = answer(objects, "Job/n02/train", forks=50)
+        return next(each.change for each in told.would_help if each.proved and "raiseQuota" in each.kind)
+
+    assert raised(50, None, 50) == raised(None)
+
+
+def test_the_amounts_name_their_resource_if_several_resources_lack():
+    cluster = BusyCluster(1, waiting=8, kueue=True)
+    clauses = answer(cluster.objects, "Job/vision/j009").findings[0].clauses
+    assert any(each.startswith("it needs 24 cpu") for each in clauses)
+    amounts = [each for each in clauses if re.search("Cohort org shares|has borrowed|j001 uses", each)]
+    assert [each.count("nvidia.com/gpu") for each in amounts] == [1, 1, 1]
+
+
+def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
+    objects = objects_of("topology-rack-too-small")
+    namespace = json.loads((NAMED / "topology-rack-too-small" / "truth.json").read_text())["namespace"]
+    add_earlier_workload(objects, "first")
+    node = next(each["metadata"]["name"] for each in objects if each["kind"] == "Node")
+    user = pod("user-0", batch_job("user"))
+    user["spec"] = spec_of({"nvidia.com/gpu": "1"}) | {"nodeName": node}
+    main = answer([*objects, batch_job("user"), user], f"Job/{namespace}/train").findings[0]
+    assert main.code == "queue.topology"
+    assert re.search(r"1 job ahead of it in the queue needs .*: Workload first", main.text)
+    assert "nvidia.com/gpu is used by Job team/user (1)" in main.text

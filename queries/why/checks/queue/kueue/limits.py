@@ -91,18 +91,19 @@ def _of_flavor(
     for each in short:
         yield (lead + _figures(queued, queue, each),)
     for each in short[:1]:
-        yield from _limit(queued, queue, each)
+        unit = f" {each.pair.resource}" if len(short) > 1 else ""  # the clause before is of another resource
+        yield from _limit(queued, queue, each, unit)
         if each.request <= each.most:
-            yield from _holders(queued, queue, each)
-        yield from _too_few_nodes(queued, each)
+            yield from _holders(queued, queue, each, unit)
+        yield from _too_few_nodes(queued, each, unit)
 
 
-def _too_few_nodes(queued: QueuedWorkload, short: ResourceGrade) -> Iterator[Phrase]:
+def _too_few_nodes(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
     """More quota is not enough if the flavor has nodes, and all of them together are too small."""
     flavor, resource = short.pair
     has = sum(int(node.allocatable.get(resource, 0)) for node in queued.nodes_of(flavor))
     if 0 < has < short.request:
-        yield (f"the nodes of flavor {flavor} have only {readable(resource, has)} in all",)
+        yield (f"the nodes of flavor {flavor} have only {readable(resource, has)}{unit} in all",)
 
 
 def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
@@ -125,11 +126,11 @@ def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) 
     return f"{needs}; ClusterQueue {queue.name} {has}"
 
 
-def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
+def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
     limit, pair, tree = short.limit, short.pair, queued.tree
     if limit is None:
         return
-    name, amount = f"{limit.node.kind} {limit.node.name}", readable(pair.resource, limit.amount)
+    name, amount = f"{limit.node.kind} {limit.node.name}", readable(pair.resource, limit.amount) + unit
     if limit.field == "borrowingLimit":
         yield (f"{name} has a borrowingLimit of {amount}",)
     elif limit.node != queue.node:
@@ -138,10 +139,12 @@ def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) ->
         keepers = [each for each in tree.queues(limit.node) if each != queue.node and tree.kept(each, pair)]
         for each in keepers[:_NAMED_HOLDERS]:
             kept = readable(pair.resource, tree.kept(each, pair))
-            yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}",)
+            yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}{unit}",)
 
 
-def _holders(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> Iterator[Phrase]:
+def _holders(
+    queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
+) -> Iterator[Phrase]:
     pair, tree = short.pair, queued.tree
     others = (
         [] if short.limit is None else [each for each in tree.queues(short.limit.node) if each != queue.node]
@@ -150,21 +153,22 @@ def _holders(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) 
         (each for each in others if tree.borrowed(each, pair)), key=lambda q: -tree.borrowed(q, pair)
     )
     for each in borrowers[:_NAMED_HOLDERS]:
-        yield (f"ClusterQueue {each.name} has borrowed {readable(pair.resource, tree.borrowed(each, pair))}",)
+        borrowed = readable(pair.resource, tree.borrowed(each, pair))
+        yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
     holders = queued.holders(short)
     for holder in holders[:_NAMED_HOLDERS]:
-        yield _holding(queued, holder, pair)
+        yield _holding(queued, holder, pair, unit)
     if rest := holders[_NAMED_HOLDERS:]:
         amount = readable(
             pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
         )
-        yield (f"{len(rest)} more {number_of(len(rest), 'uses', 'use')} {amount}",)
+        yield (f"{len(rest)} more {number_of(len(rest), 'uses', 'use')} {amount}{unit}",)
 
 
-def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair) -> Phrase:
+def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: str) -> Phrase:
     held = holder.reservation
     assert held is not None
-    text = f" uses {readable(pair.resource, held.usage[pair])} (since {rfc3339(held.since_us)})"
+    text = f" uses {readable(pair.resource, held.usage[pair])}{unit} (since {rfc3339(held.since_us)})"
     pods = [pod for pod in queued.pods_of(holder.key) if not pod.terminal]
     if holder.evicted:
         text += ", and is being evicted"

@@ -9,6 +9,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
 
 
 class QueueTopologyCheck(Check):
@@ -44,7 +45,10 @@ class QueueTopologyCheck(Check):
             if len(sets) == 1 and (smaller := fewer_pods(case, by=pods.count - room)):
                 remedies.append(smaller)
         together = ("its pod sets do not fit together into the topology of their flavors",)
-        yield kueue_finding(queued, "topology", clauses or [together], remedies, is_used_by_others=True)
+        clauses = clauses or [together]
+        if queued.wants_remedies and queued.queue is not None:
+            clauses += jobs_ahead(queued, queued.queue)
+        yield kueue_finding(queued, "topology", clauses, remedies, is_used_by_others=True)
 
 
 CHECK = QueueTopologyCheck()
