@@ -39,7 +39,7 @@ _MANY_RESTARTS: Final = 6
 class Standstill(NamedTuple):
     """`job` keeps what it has until someone acts, and `clause` says why.
 
-    `deletion` frees what the job has. `inquiry` leads to the job's own remedies, if it can still be repaired.
+    `deletion` frees what the job has. `inquiry` leads to a repair of the job, or of its controller.
     With `has_time_limit`, a timeout ends the standstill some day.
     """
 
@@ -85,7 +85,7 @@ def leftovers_of(case: Case) -> Standstill | None:
         left = (*_names(pods), f" {number_of(len(pods), 'is', 'are')} left over")
         return Standstill(case.ref, (*has_ended, *left), _deleting_pods(case, pods))
     if (workload := _open_workload(case)) is not None and not case.job.bound:
-        return Standstill(case.ref, (*has_ended, workload, " is left over"), _deleting_workload(workload))
+        return _left_over(case, workload, (*has_ended, workload, " is left over"))
     return None
 
 
@@ -103,7 +103,15 @@ def orphan_of(case: Case) -> Standstill | None:
         why = (" is left over: its owner ", case.ref, " does not exist")
     else:
         return None
-    return Standstill(case.ref, (workload, *why), _deleting_workload(workload))
+    return _left_over(case, workload, (workload, *why))
+
+
+def _left_over(case: Case, workload: Ref, clause: Phrase) -> Standstill:
+    """Kueue cleans up such a Workload. It also has to remove its finalizer, or a deletion does not end."""
+    inquiry = Remedy(kind="checkController", phrase=("check that Kueue's controller runs, and read its log",))
+    if "deletionTimestamp" in (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]:
+        return Standstill(case.ref, (*clause, "; its deletion waits for a finalizer"), None, inquiry)
+    return Standstill(case.ref, clause, _deleting_workload(workload), inquiry)
 
 
 class _Examiner:

@@ -167,6 +167,26 @@ def test_the_workload_of_a_job_that_has_ended_is_left_over():
     assert "Job older has succeeded, but Workload job-older-a1d9d is left over" in told.findings[0].text
 
 
+def test_a_leftover_workload_that_is_being_deleted_needs_kueue():
+    objects = without_job(named_case("own-queue-full"), "older")
+    metadata = find(objects, "Workload", "job-older")["metadata"]
+    del metadata["ownerReferences"]
+    metadata["deletionTimestamp"] = metadata["creationTimestamp"]
+    told = asked(objects, "Job/n02/train")
+    assert "its deletion waits for a finalizer" in told.findings[0].text
+    assert "check that Kueue's controller runs, and read its log" in [each.change for each in told.would_help]
+    assert not any("delete workload" in each for each in commands(told))
+
+
+def test_a_workload_that_was_made_in_advance_is_said_to_have_no_owner():
+    objects = without_job(named_case("own-queue-full"), "older")
+    metadata = find(objects, "Workload", "job-older")["metadata"]
+    del metadata["ownerReferences"], metadata["labels"]
+    told = asked(objects, "Job/n02/train")
+    assert [each.split()[1] for each in told.findings[0].clauses if "no owner" in each] == [metadata["name"]]
+    assert not any("delete" in each for each in commands(told))
+
+
 def test_an_admitted_job_that_fits_no_node_is_not_waited_for():
     objects = named_case("own-queue-full")
     find(objects, "Pod", "older").update(spec=spec_of({"cpu": "9000"}), status={"phase": "Pending"})

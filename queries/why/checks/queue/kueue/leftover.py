@@ -19,7 +19,6 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.awaited.standstill import orphan_of
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice
 
 
 class LeftoverWorkloadCheck(Check):
@@ -30,16 +29,14 @@ class LeftoverWorkloadCheck(Check):
             return
         stem = f"{case.ref.namespace}/{case.ref.kind.lower()}-{case.ref.name}"
         for workload in _workloads_by_stem(case.state).get(stem, ()):
-            if (orphan := orphan_of(replace(case, ref=workload))) and orphan.deletion:
+            if orphan := orphan_of(replace(case, ref=workload)):
+                steps = filter(None, (orphan.deletion, orphan.inquiry))
                 yield Finding(
                     code=self.codes[0],
                     status=Effect.BLOCKS,
                     summary=("Kueue has created no Workload for it",),
                     clauses=(orphan.clause, ("early releases of Kueue need that name for the new Workload",)),
-                    remedies=(
-                        structs.replace(orphan.deletion, edits=()),  # no Kueue runs on a copy
-                        *advice("checkController", "check that Kueue's controller runs, and read its log"),
-                    ),
+                    remedies=tuple(structs.replace(each, edits=()) for each in steps),  # a copy has no Kueue
                 )
                 return
 
