@@ -196,3 +196,11 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     assert main.code == "queue.topology"
     assert re.search(r"1 job ahead of it in the queue needs .*: Workload first", main.text)
     assert "nvidia.com/gpu is used by Job team/user (1)" in main.text
+
+
+def test_the_flavors_that_the_job_does_not_select_come_last():
+    cluster = BusyCluster(20, waiting=14, kueue=True)
+    job = next(each for each in reversed(cluster.waiting) if each.pool == "l4")
+    clauses = answer(cluster.objects, job.subject).findings[0].clauses
+    assert clauses[0].startswith("in flavor l4, it needs")
+    assert any("flavor a100 is out" in each for each in clauses)

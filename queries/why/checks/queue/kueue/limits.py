@@ -29,6 +29,8 @@ _OUT: Final = {
     "nodeAffinity": "its nodeLabels contradict the node affinity of the Pods",
     "topology": "its topologyName does not suit the topology that the Pods ask for",
 }
+_UNWANTED: Final = ("nodeSelector", "nodeAffinity")
+"""The job itself rules these flavors out. They are told last, since a short answer cuts the last clauses."""
 
 
 class QueueLimitsCheck(Check):
@@ -44,7 +46,7 @@ class QueueLimitsCheck(Check):
         if (found.ahead or found.blocked_by) and not failed:
             return
         clauses = [*_earlier_pod_sets(queued, failed)]
-        for grade in failed:
+        for grade in sorted(failed, key=lambda each: each.out in _UNWANTED):
             clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
         # A list of all jobs would sort the queue for each. Behind a strict head, QueueTurnCheck counts them.
         if queued.wants_remedies and not found.ahead:
