@@ -94,9 +94,13 @@ class _RemedyTests:
         return Remedied(findings, tuple(self._not_tried))
 
     def _with_quota_and_nodes(self, findings: list[Finding]) -> list[Finding]:
-        """If the job lacks quota, and no raise that a check has proposed is enough by itself."""
+        """If the job lacks quota, and no raise that a check has proposed is enough by itself.
+
+        A raise whose test was cut off does not count as enough.
+        """
         cause = next((each for each in findings if _needs_more(each)), None)
-        if cause is None or any(_is_enough_more(each) for finding in findings for each in finding.remedies):
+        raises = (each for finding in findings for each in finding.remedies if _is_enough_more(each))
+        if cause is None or any(each.proved or not self._not_tried for each in raises):
             return findings
         from ganger.queries.why.remedies.across_stages import quota_and_nodes
 

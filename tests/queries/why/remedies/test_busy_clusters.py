@@ -159,3 +159,9 @@ def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
     told = why_job(recorded_day, Ref.of("Job/vision/j055"), position=1308)
     figures = "ClusterQueue vision uses 30 of its nominalQuota of 24: it has 0 free, and may borrow 13 more"
     assert told.findings[0].clauses[0].endswith(figures)
+
+
+def test_a_search_that_ends_before_the_first_raise_names_quota_and_nodes_as_not_tried():
+    told = answer(BusyCluster(1, waiting=8, kueue=True).objects, "Job/vision/j009", forks=1)
+    assert not harmless(told)
+    assert "more quota with more nodes" in told.would_help_not_tried
