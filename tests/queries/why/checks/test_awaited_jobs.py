@@ -7,6 +7,7 @@ import pytest
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
+from ganger.live.reading.needed_kinds import listed_as
 from ganger.queries.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
 from support.questions.asking import case_of, codes, named_case
@@ -146,12 +147,44 @@ def test_a_workload_without_an_owner_is_not_waited_for():
     assert "kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)
 
 
+@pytest.mark.parametrize(
+    ("listed_in", "after", "is_deleted"),
+    [("", 120, True), ("n02", 120, True), ("other", 120, False), ("", 5, False)],
+)
+def test_only_a_list_of_the_jobs_proves_that_an_owner_is_deleted(listed_in, after, is_deleted):
+    with case_of(without_job(named_case("own-queue-full"), "older"), "Job/n02/train") as case:
+        case.cluster.state.listed.add((listed_as("batch", "Job"), listed_in))
+        told = why_job(case.cluster, case.ref, now=case.now + after * SECOND, budget=SearchBudget(30))
+    assert ("its owner Job older does not exist" in told.findings[0].text) is is_deleted
+    assert ("kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)) is is_deleted
+
+
 def test_the_workload_of_a_job_that_has_ended_is_left_over():
     objects = named_case("own-queue-full")
     find(objects, "Job", "older")["status"] = condition("Complete")
     find(objects, "Pod", "older")["status"]["phase"] = "Succeeded"
     told = asked(objects, "Job/n02/train")
     assert "Job older has succeeded, but Workload job-older-a1d9d is left over" in told.findings[0].text
+
+
+def test_a_leftover_workload_that_is_being_deleted_needs_kueue():
+    objects = without_job(named_case("own-queue-full"), "older")
+    metadata = find(objects, "Workload", "job-older")["metadata"]
+    del metadata["ownerReferences"]
+    metadata["deletionTimestamp"] = metadata["creationTimestamp"]
+    told = asked(objects, "Job/n02/train")
+    assert "its deletion waits for a finalizer" in told.findings[0].text
+    assert "check that Kueue's controller runs, and read its log" in [each.change for each in told.would_help]
+    assert not any("delete workload" in each for each in commands(told))
+
+
+def test_a_workload_that_was_made_in_advance_is_said_to_have_no_owner():
+    objects = without_job(named_case("own-queue-full"), "older")
+    metadata = find(objects, "Workload", "job-older")["metadata"]
+    del metadata["ownerReferences"], metadata["labels"]
+    told = asked(objects, "Job/n02/train")
+    assert [each.split()[1] for each in told.findings[0].clauses if "no owner" in each] == [metadata["name"]]
+    assert not any("delete" in each for each in commands(told))
 
 
 def test_an_admitted_job_that_fits_no_node_is_not_waited_for():
@@ -219,3 +252,13 @@ def test_a_job_that_has_succeeded_notes_its_leftover_pods():
     told = asked(training(*PYTORCH, "Succeeded", condition("Succeeded")), "PyTorchJob/team/train")
     assert told.started
     assert ("startup.podsLeftOver", "cleared") in codes(told)
+
+
+def test_the_holder_of_a_lock_cannot_start():
+    lock = "team/ConfigMap/limits/nightly"
+    job = made("Workflow", status={"phase": "Pending", "message": f"Waiting for {lock} lock."})
+    held = {"semaphore": {"holding": [{"semaphore": lock}]}}
+    other = made("Workflow", "first", status={"phase": "Running", "synchronization": held})
+    told = asked([NODE, job, other, pod("step", other) | {"status": NO_IMAGE}], "Workflow/team/train")
+    assert (waits(told), commands(told)) == ([], ["ganger why workflow/first -n team"])
+    assert "Workflow first cannot start: its Pod cannot get an image" in told.would_help[0].change
