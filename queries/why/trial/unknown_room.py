@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
@@ -14,7 +15,7 @@ from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.why.trial.dry_run_scheduler import Opinion
 from ganger.worker.cluster import Cluster
 
-_TAINTS_OF_KUBERNETES: Final = ("node.kubernetes.io/", "node-role.kubernetes.io/")
+_OF_ROLES: Final = "node-role.kubernetes.io/"
 
 
 def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion | None) -> str:
@@ -75,7 +76,7 @@ def _fits_without_taints(opinion: Opinion) -> bool:
         return False
     state = opinion.before.copy()
     for facts in tainted:
-        stay = tuple(taint for taint in facts.taints if taint.key.startswith(_TAINTS_OF_KUBERNETES))
-        state.nodes.put(replace(facts, taints=stay))
+        stay = (each for each in facts.taints if each.key.startswith(_OF_ROLES) or not may_be_tolerated(each))
+        state.nodes.put(replace(facts, taints=tuple(stay)))
     attempt = opinion.decision.attempt
     return decide_for(state, state.queue.entities[attempt.entity], attempt.at).attempt.outcome == "scheduled"

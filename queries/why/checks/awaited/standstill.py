@@ -106,6 +106,21 @@ def orphan_of(case: Case) -> Standstill | None:
     return _left_over(case, workload, (workload, *why))
 
 
+def _without_owner(case: Case) -> Standstill | None:
+    """A Workload that a user has made, and that no job has taken over. Only that user knows its purpose."""
+    if case.job.pods or (workload := _open_workload(case)) is None:
+        return None
+    is_new = any(case.now - group.created_us < _CLEANUP_US for group in case.job.groups)
+    if is_new or (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"].get("ownerReferences"):
+        return None
+    inquiry = Remedy(
+        kind="repairOtherJob",
+        phrase=("find out who has created ", workload, ", and whether it is still needed"),
+        subjects=(workload.subject,),
+    )
+    return Standstill(case.ref, (workload, " has no owner and no Pods"), None, inquiry)
+
+
 def _left_over(case: Case, workload: Ref, clause: Phrase) -> Standstill:
     """Kueue cleans up such a Workload. It also has to remove its finalizer, or a deletion does not end."""
     inquiry = Remedy(kind="checkController", phrase=("check that Kueue's controller runs, and read its log",))
@@ -130,7 +145,7 @@ class _Examiner:
             return None
         if not self._own.isdisjoint(pod.key for pod in other.job.pods):
             return None
-        if found := leftovers_of(other) or orphan_of(other):
+        if found := leftovers_of(other) or orphan_of(other) or _without_owner(other):
             return found
         if _does_work(other) or self._checked >= _MOST_CHECKED:
             return None

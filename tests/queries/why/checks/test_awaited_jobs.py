@@ -184,6 +184,7 @@ def test_a_workload_that_was_made_in_advance_is_said_to_have_no_owner():
     del metadata["ownerReferences"], metadata["labels"]
     told = asked(objects, "Job/n02/train")
     assert [each.split()[1] for each in told.findings[0].clauses if "no owner" in each] == [metadata["name"]]
+    assert waits(told) == ["wait for the end of Job old"]
     assert not any("delete" in each for each in commands(told))
 
 

@@ -57,6 +57,7 @@ class TestRack:
         first = told.would_help[0]
         assert (BAD in first.change, first.proved, list(first.commands)) == (True, True, commands)
         assert "tolerate" not in kinds(told)
+        assert not any("which tolerations" in each.text for each in told.findings)
 
     @pytest.mark.parametrize("taints", [[POOL], [POOL, XID], [LEAVING]])
     def test_a_taint_that_is_no_fault_is_named_and_stays(self, make, taints):

@@ -12,8 +12,6 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
@@ -180,14 +178,7 @@ def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: st
         text += f", and waits for AdmissionCheck {pending[0]}"
     elif pods and not any(pod.phase == "Running" for pod in pods):
         text += ", but none of its Pods runs"
-    elif not pods and _has_no_owner(queued, holder):
-        text += ", and has no owner"
     return queued.job_of(holder.key), text
-
-
-def _has_no_owner(queued: QueuedWorkload, workload: KueueWorkload) -> bool:
-    manifest = object_of(queued.case.state, KUEUE_WORKLOAD, workload.key)
-    return manifest is not None and not manifest["metadata"].get("ownerReferences")
 
 
 def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> Phrase:
