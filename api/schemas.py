@@ -18,9 +18,9 @@ from ganger.api.replies import JSON
 from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
-from ganger.domain.log.envelope import Envelope
 from ganger.queries.disagreements.listing import DisagreementList
 from ganger.queries.overview_items import UnstartedJobs
+from ganger.queries.past.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.queries.past.timeline import Timeline
 from ganger.queries.quota.listing import QuotaListing
 from ganger.queries.report.totals import Report
@@ -91,20 +91,6 @@ class ObjectList(AnswerBody):
     items: list[Object]
 
 
-class LogItem(AnswerBody):
-    """An event and its hash: sha256 of the hash before it and the line of the log, which `event` is."""
-
-    hash: str
-    event: Envelope
-
-
-class LogPage(AnswerBody):
-    """A page of events; `next` is the `after` of the next page, None on the last one."""
-
-    items: list[LogItem]
-    next: int | None
-
-
 class AttemptPage(AnswerBody):
     """Attempts, newest first; `next` is the `before` of the next page, None on the last one."""
 
@@ -134,7 +120,7 @@ class Head(AnswerBody):
 class Entry(Head):
     """An event with its position, its hash and its time."""
 
-    event: Envelope
+    event: LoggedEvent
 
 
 class State(AnswerBody):

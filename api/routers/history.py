@@ -14,13 +14,14 @@ from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
 from ganger.api.errors import bad_value
 from ganger.api.queries import check_reached, state_in, time
 from ganger.api.replies import bytes_reply, items_body, json_reply
-from ganger.api.schemas import LogPage, answers
+from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.log.events import PAYLOADS
 from ganger.queries.lookup.named_jobs import JobFinder
+from ganger.queries.past.log_pages import LogPage
 from ganger.queries.story.excerpt import Edge, Excerpt
 from ganger.queries.story.items import StoryPage
 from ganger.queries.story.job_subjects import job_behind

@@ -12,10 +12,11 @@ from ganger.api.kubernetes.reading import position_of
 from ganger.api.log_stream import MEDIA_TYPE, first_kept, follow, opened, some_of
 from ganger.api.queries import After, Limit, Position, check_reached
 from ganger.api.replies import JSON, bytes_reply, item, items_body, json_reply
-from ganger.api.schemas import Entry, Head, LogPage, answers
+from ganger.api.schemas import Entry, Head, answers
 from ganger.api.subjects import subject_of
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.queries.past.log_pages import LogPage
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
 

@@ -10,7 +10,7 @@ from msgspec.structs import astuple
 
 from ganger.cli.console import align, one_line
 from ganger.queries.report.summary import percent, readable_hours, readable_wait, summary_of
-from ganger.queries.report.totals import GroupBy, Report, ReportGroup
+from ganger.queries.report.totals import GROUP_COLUMNS, JOB_COLUMNS, GroupBy, Report, ReportGroup
 
 _WIDTH: Final = 110
 _WAITS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
@@ -18,12 +18,6 @@ _PARTS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")
 _OF_GROUP: Final = ("JOBS", "NOT STARTED", "PREEMPTIONS", "GPU-HOURS", *_WAITS, *_PARTS)
 _OF_JOB: Final = ("NAMESPACE", "JOB", "QUEUE", "GPUS", "CREATED", "STATE", "PREEMPTIONS", "GPU-HOURS", "WAIT")
 
-_CSV_OF_GROUP: Final = (
-    *("name", "jobs", "not_started", "preemptions", "gpu_hours"),
-    *(f"wait_{each}_seconds" for each in ("mean", "median", "p95", "max")),
-    *(f"wait_{each}_hours" for each in ("queue", "scheduling", "startup")),
-)
-_CSV_OF_JOB: Final = ("namespace", "kind", "queue", "gpus", "created", "started", "ended")
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
 """A spreadsheet takes a cell that begins so for a formula (OWASP, CSV Injection)."""
 
@@ -65,14 +59,10 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
 
 def report_csv(report: Report, by: GroupBy) -> str:
     """A line for each group. There is none for the total, so that a column can be summed."""
-    of_job = _CSV_OF_JOB if by == "job" else ()
     text = StringIO()
     writer = csv.writer(text, lineterminator="\n")
-    writer.writerow((*_CSV_OF_GROUP, *of_job))
-    for group in report.groups:
-        counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
-        waits = *astuple(group.wait_seconds), *astuple(group.wait_hours)
-        writer.writerow(map(_cell, (*counts, *waits, *(getattr(group, each) for each in of_job))))
+    writer.writerow((*GROUP_COLUMNS, *(JOB_COLUMNS if by == "job" else ())))
+    writer.writerows(map(_cell, row.values()) for row in report.rows())
     return text.getvalue().removesuffix("\n")
 
 

@@ -4,9 +4,18 @@ from typing import Final, Literal, TypeAlias, get_args
 
 import msgspec
 from msgspec import UNSET, UnsetType
+from msgspec.structs import astuple
 
 GroupBy: TypeAlias = Literal["namespace", "queue", "size", "job"]
 GROUPINGS: Final[tuple[GroupBy, ...]] = get_args(GroupBy)
+
+GROUP_COLUMNS: Final = (
+    *("name", "jobs", "not_started", "preemptions", "gpu_hours"),
+    *(f"wait_{each}_seconds" for each in ("mean", "median", "p95", "max")),
+    *(f"wait_{each}_hours" for each in ("queue", "scheduling", "startup")),
+)
+JOB_COLUMNS: Final = ("namespace", "kind", "queue", "gpus", "created", "started", "ended")
+"""The columns that only a report by job has."""
 
 
 class GpuHours(msgspec.Struct, frozen=True, rename="camel"):
@@ -72,3 +81,14 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
     total: ReportGroup
     notes: tuple[str, ...]
     knows_free_gpus: bool = True
+
+    def rows(self) -> list[dict[str, str | float | None]]:
+        """A flat row for each group, with the columns of the CSV. There is none for the total."""
+        return [_row(group) for group in self.groups]
+
+
+def _row(group: ReportGroup) -> dict[str, str | float | None]:
+    counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
+    values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
+    of_job = {name: getattr(group, name) for name in JOB_COLUMNS if group.namespace is not UNSET}
+    return dict(zip(GROUP_COLUMNS, values, strict=True)) | of_job

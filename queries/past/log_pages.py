@@ -1,0 +1,66 @@
+"""Pages of the log and of a history, as the HTTP API and the Python interface return them."""
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+import msgspec
+
+from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.events import VERSIONS, Payload
+from ganger.domain.log.upcasters import CURRENT
+from ganger.store.chain import StoredEvent
+
+if TYPE_CHECKING:
+    AnyPayload: TypeAlias = Payload
+else:
+    AnyPayload = Any  # msgspec has no schema for a union whose tag is outside of its members
+
+
+class LoggedEvent(msgspec.Struct, frozen=True, kw_only=True):
+    """An event of the log. `payload` is an instance of the class that `type` names."""
+
+    actor: str
+    at: int
+    batch: int
+    cause: int | None = None
+    index: int
+    payload: AnyPayload
+    position: int
+    subjects: tuple[str, ...]
+    type: str
+    version: int
+
+
+class LogItem(msgspec.Struct, frozen=True):
+    """An event and its hash: sha256 of the hash before it and the line of the log, which `event` is."""
+
+    hash: str
+    event: LoggedEvent
+
+
+class LogPage(msgspec.Struct, frozen=True):
+    """A page of events; `next` is the `after` of the next page, None on the last one."""
+
+    items: list[LogItem]
+    next: int | None
+
+
+def page_of(events: Iterable[StoredEvent]) -> LogPage:
+    """All `events` in one page. The payload of an older version is upcast; its hash stays as stored."""
+    return LogPage([LogItem(each.hash.hex(), _decoded(each)) for each in events], None)
+
+
+def _decoded(stored: StoredEvent) -> LoggedEvent:
+    line = decode_line(stored.line)
+    return LoggedEvent(
+        actor=line.actor,
+        at=line.at,
+        batch=line.batch,
+        cause=line.cause,
+        index=line.index,
+        payload=CURRENT.event(stored.type, stored.line).payload,
+        position=line.position,
+        subjects=line.subjects,
+        type=stored.type,
+        version=VERSIONS[stored.type],
+    )
