@@ -1,17 +1,19 @@
 """A stateful Hypothesis test: change a cluster in any order, and check its log after each step.
 
-`ClusterMachine` checks that the log folds to the running State, and that nothing waits which could start.
-Copy this file, and add rules and invariants of your own.
+`ClusterMachine` checks that the log folds to the running State, that nothing waits which could start, and
+that each decision is the same when it is made again, also in other processes. Copy this file, and add rules,
+invariants and a `configuration` of your own.
 """
 
 from contextlib import closing
 from tempfile import TemporaryDirectory
 
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog, stream_names
+from ganger.testing.determinism import Processes
 from ganger.testing.machine import ClusterMachine
 
 SETTINGS = settings(
@@ -19,11 +21,13 @@ SETTINGS = settings(
     stateful_step_count=15,
     deadline=None,
     database=None,
+    phases=(Phase.generate, Phase.shrink),  # a failure explains itself, and Phase.explain takes a minute
     suppress_health_check=list(HealthCheck),
 )
 
 if __name__ == "__main__":
     with TemporaryDirectory() as folder, closing(open_store(f"{folder}/test.db", create=True)) as store:
-        run_state_machine_as_test(lambda: ClusterMachine(store), settings=SETTINGS)
+        with Processes(("1", "random")) as processes:
+            run_state_machine_as_test(lambda: ClusterMachine(store, processes=processes), settings=SETTINGS)
         events = [EventLog(store, name).head().position for name in stream_names(store)]
     print(f"passed: {len(events)} clusters, {sum(events)} events")

@@ -7,6 +7,7 @@ the decision invalid. Advice is made again, too, and counts as an attempt. The f
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from os import PathLike
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -48,7 +49,7 @@ Progress = Callable[[int], None]
 """Called with the position that was reached, from time to time."""
 
 _PROGRESS_EVERY = 1000
-_DECIDED = frozenset(
+DECIDED = frozenset(
     payload.__name__
     for payload in (
         PodBound,
@@ -85,40 +86,40 @@ class StoredLog:
     """The log of a stream in a store."""
 
     def __init__(self, log: EventLog) -> None:
-        self._log = log
+        self.log = log
 
     def beginning(self) -> Start | None:
         """The State at which it begins, if not at position 1."""
-        return self._log.start()
+        return self.log.start()
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first."""
-        return self._log.read()
+        return self.log.read()
 
     def attempts(self) -> Iterator[StoredEvent]:
         """The GroupAttempted events, oldest first."""
-        return self._log.of_type(ATTEMPT, after=self._log.begins_after())
+        return self.log.of_type(ATTEMPT, after=self.log.begins_after())
 
 
 class ArchivedLog:
     """A `ganger-log` file."""
 
-    def __init__(self, path: Path) -> None:
-        self._path = path
+    def __init__(self, path: str | PathLike[str]) -> None:
+        self.path = Path(path)
 
     def beginning(self) -> Start | None:
         """The State at which it begins, if not at position 1. Raises BadArchive."""
-        with open_archive(self._path, "r") as source:
+        with open_archive(self.path, "r") as source:
             return read_archive(read_lines(source)).start
 
     def carried(self) -> Iterator[StoredEvent]:
         """The events from before the beginning that a window carries, oldest first. Raises BadArchive."""
-        with open_archive(self._path, "r") as source:
+        with open_archive(self.path, "r") as source:
             yield from (event for event, _ in read_archive(read_lines(source)).carried)
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first. Raises BadArchive if the file is damaged."""
-        with open_archive(self._path, "r") as source:
+        with open_archive(self.path, "r") as source:
             yield from read_archive(read_lines(source)).events
 
     def attempts(self) -> Iterator[StoredEvent]:
@@ -285,7 +286,7 @@ class _Replay:
             self._expected = deque(self._again.decisions(self._attempt))
         elif envelope.batch != self._batch:
             is_observed = stored.type == PodNominated.__name__ and self._state.observed is not None
-            if stored.type in _DECIDED and not is_observed and envelope.batch != self._folded_batch:
+            if stored.type in DECIDED and not is_observed and envelope.batch != self._folded_batch:
                 return diverged(stored.position, bytes(envelope.payload), None)
             return self._leftover()
         recorded = self._recorded(stored, envelope)

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager, nullcontext
 from copy import copy
 from functools import partial
+from os import PathLike, fspath
 from pathlib import Path
 from typing import NamedTuple
 
@@ -130,7 +131,9 @@ class SchemaVersions(NamedTuple):
     wanted: str
 
 
-def open_store(location: str, *, create: bool, durable: bool = True, read_only: bool = False) -> Store:
+def open_store(
+    location: str | PathLike[str], *, create: bool, durable: bool = True, read_only: bool = False
+) -> Store:
     """The store at `location`, ready for use.
 
     With `create`, a missing file is created. With `read_only`, nothing is changed, and tables of an older
@@ -139,7 +142,7 @@ def open_store(location: str, *, create: bool, durable: bool = True, read_only: 
     power failure may lose the last commits. Raises StoreError if the store is missing, not ganger's, newer,
     or cannot be opened.
     """
-    store = Store(location, create=create, durable=durable, read_only=read_only)
+    store = Store(fspath(location), create=create, durable=durable, read_only=read_only)
     try:
         _check_schema(store, create=create)
     except BaseException:

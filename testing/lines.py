@@ -1,27 +1,42 @@
 """Logs as encoded lines, as in a store or a log file."""
 
-from collections.abc import Iterator, Sequence
+import os
+from collections.abc import Collection, Iterator, Sequence
+from typing import TypeAlias
 
+import msgspec
+
+from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS, chain
-from ganger.domain.log.upcasters import draft
+from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.state.snapshots.codec import decode_state
+from ganger.domain.state.state import State
+from ganger.replay.replay import DECIDED, ArchivedLog, Source
+from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
+from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
+
+Log: TypeAlias = Source | str | os.PathLike[str]
+"""`Lines`, the log of a cluster in a store, or an exported log or its path."""
 
 
 class Lines:
     """A log with the given lines. Its hash chain is computed, so it is always correct."""
 
-    def __init__(self, lines: Sequence[bytes]) -> None:
+    def __init__(self, lines: Sequence[bytes], beginning: Start | None = None) -> None:
+        self._beginning = beginning
         self.stored: list[StoredEvent] = []
-        previous = GENESIS
+        previous = GENESIS if beginning is None else beginning.head.hash
         for line in lines:
             read = decode_line(line)
             previous = chain(previous, line)
             self.stored.append(StoredEvent(read.position, read.kind, read.at, line, previous))
 
-    def beginning(self) -> None:
-        """None: the log begins at position 1."""
+    def beginning(self) -> Start | None:
+        """The State at which it begins, if not at position 1."""
+        return self._beginning
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first."""
@@ -32,11 +47,46 @@ class Lines:
         return (event for event in self.stored if event.type == "GroupAttempted")
 
 
+def source_of(log: Log) -> Source:
+    return ArchivedLog(log) if isinstance(log, str | os.PathLike) else log
+
+
+def events_of(source: Source) -> list[ev.Event]:
+    """The events of a log, oldest first."""
+    return [CURRENT.event(each.type, each.line) for each in source.events()]
+
+
+def manifest_in(event: ev.Event) -> Manifest:
+    """Empty if the event has none."""
+    found = getattr(event.payload, "object", None)
+    return msgspec.json.decode(found, type=Manifest) if isinstance(found, msgspec.Raw) else {}
+
+
+def first_state(source: Source) -> State:
+    """A new State from before the first event."""
+    beginning = source.beginning()
+    return State() if beginning is None else decode_state(beginning.state.state)
+
+
 def lines_of(cluster: MemoryCluster) -> list[bytes]:
     """The lines of the log in `cluster`."""
-    firsts = set(cluster.batches)
+    return _lines(cluster.events, set(cluster.batches))
+
+
+def log_of(events: Sequence[ev.Event]) -> Lines:
+    """A log of `events`, which do not know their batches. An attempt and its decision become one batch."""
+    firsts, attempt = set(), None
+    for event in events:
+        is_decided = type(event.payload).__name__ in DECIDED or isinstance(event.payload, ev.ClaimPayload)
+        if not (is_decided and attempt is not None and attempt.at == event.at):
+            firsts.add(event.position)
+            attempt = event if isinstance(event.payload, ev.GroupAttempted) else None
+    return Lines(_lines(events, firsts))
+
+
+def _lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[bytes]:
     lines, batch = [], 1
-    for event in cluster.events:
+    for event in events:
         batch = event.position if event.position in firsts else batch
         written = draft(event.payload, actor="test")
         lines.append(encode_line(written, position=event.position, batch=batch, at=event.at))

@@ -1,52 +1,75 @@
-"""A program that folds logs and repeats their decisions, to compare the results of processes.
+"""What each of `Processes` does: it folds logs, replays them, and makes the next decisions.
 
-Each line of the standard input is a Task, as msgpack in hexadecimal. Its log is folded in pieces of the given
-size, scheduled, and replayed. The answer is a line with the hash of the State's bytes, whether each recorded
-decision is the same, and the hash of the new decisions.
+Each line of the standard input is a Task, and each line of the standard output an Answer, as msgpack in
+hexadecimal.
 """
 
 import hashlib
 import sys
+import traceback
+from contextlib import redirect_stdout
+from typing import Any
 
 import msgspec
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import CURRENT
-from ganger.domain.nodes.plugins.installed import load_with
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.domain.state.state import State
-from ganger.replay.replay import replay
-from ganger.testing.determinism import Task, bytes_of
-from ganger.testing.lines import Lines
-from ganger.worker.load_plugins import plugin_in_packages
+from ganger.store.beginnings import Start
+from ganger.testing.decisions import plain, replay_difference
+from ganger.testing.differences import Difference
+from ganger.testing.lines import Lines, events_of, first_state
+from ganger.testing.own_plugins import OwnPlugin, install_all
 
 
-def digest(task: Task) -> str:
-    """The answer for a log that is read in pieces."""
-    state = State()
-    events = [CURRENT.event(decode_line(line).kind, line) for line in task.lines]
-    for start in range(0, len(events), task.size):
-        fold(state, events[start : start + task.size])
-        if state.position % 60 == 0:
+class Task(msgspec.Struct, frozen=True):
+    """Fold `lines` in pieces of `size`; one by one if the task `is_traced`."""
+
+    lines: list[bytes]
+    beginning: Start | None
+    plugins: list[OwnPlugin]
+    size: int = 1
+    is_traced: bool = False
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The snapshot of the last State, the next decisions, and the first difference of a replay, if any.
+
+    For a traced Task, `trace` has a hash of the State after each event. With an `error`, all else is empty.
+    """
+
+    state: bytes = b""
+    decisions: list[dict[str, Any]] = []
+    replayed: Difference | None = None
+    trace: list[bytes] = []
+    error: str = ""
+
+
+def answer(task: Task) -> Answer:
+    install_all(task.plugins)
+    log = Lines(task.lines, task.beginning)
+    state, events, trace = first_state(log), events_of(log), []
+    size = 1 if task.is_traced else task.size
+    for start in range(0, len(events), size):
+        fold(state, events[start : start + size])
+        if task.is_traced:
+            trace.append(hashlib.sha256(encode_state(state)).digest())
+        elif state.position % 60 == 0:
             state = decode_state(encode_state(state))  # as after a restart
-    decisions = hashlib.sha256()
-    for second in range(0, 60, 20):
-        decisions.update(bytes_of(decide(state, state.at + second * SECOND)))
-    replayed = "same" if replay(Lines(task.lines)).same else "different"
-    return f"{hashlib.sha256(encode_state(state)).hexdigest()} {replayed} {decisions.hexdigest()}"
+    if task.is_traced:
+        return Answer(encode_state(state), trace=trace)
+    decisions = [plain(decide(state, state.at + second * SECOND)) for second in range(0, 60, 20)]
+    return Answer(encode_state(state), decisions, replay_difference(log))
 
 
-def main() -> None:
+def serve() -> None:
     """Answer each task until the input ends."""
-    load_with(plugin_in_packages)
     for line in sys.stdin:
-        task = msgspec.msgpack.decode(bytes.fromhex(line), type=Task)
-        sys.stdout.write(digest(task) + "\n")
+        try:
+            with redirect_stdout(sys.stderr):  # a plugin may print
+                found = answer(msgspec.msgpack.decode(bytes.fromhex(line), type=Task))
+        except Exception:  # noqa: BLE001 - the test reports it, and the process stays for the next test
+            found = Answer(error=traceback.format_exc())
+        sys.stdout.write(msgspec.msgpack.encode(found).hex() + "\n")
         sys.stdout.flush()
-
-
-if __name__ == "__main__":
-    main()

@@ -4,66 +4,101 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Sequence
-from functools import reduce
-from importlib import import_module
-from typing import Any
+from collections.abc import Iterator, Sequence
+from contextlib import redirect_stdout
+from pkgutil import resolve_name
+from typing import Any, TypeAlias
 
+import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Audience, phrase
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.pod_affinity import peer_of
 from ganger.domain.kube.pod_shape import PodShape, shape_of
+from ganger.domain.log import events as ev
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
-from ganger.testing.manifests import Manifest
+from ganger.testing.differences import Difference, first_unequal
+from ganger.testing.failures import assert_none
+from ganger.testing.lines import log_of, manifest_in
+from ganger.testing.manifests import Manifest, key_of
+from ganger.testing.memory_log import fact
+from ganger.testing.own_plugins import OwnPlugin
+from ganger.worker.clocks import START
+
+Plugin: TypeAlias = type[NodeFilter | NodeScore]
+Answer: TypeAlias = dict[str, Any]
+"""What a plugin says for one Pod: `rules_out`, `refused` and `rate` by node, and what it would `explain`."""
 
 
 def assert_same_answers(
-    plugin: type[NodeFilter | NodeScore],
-    nodes: Sequence[Manifest],
-    pods: Sequence[Manifest],
-    seeds: Sequence[str] = ("0", "1"),
+    plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest], seeds: Sequence[str] = ("0", "1")
 ) -> None:
     """`plugin` says the same of `nodes` for each of `pods`: asked again, in reverse order, and in processes
     with `seeds` as PYTHONHASHSEED.
 
-    These processes import the class, so that it must be in a module of its own.
+    These processes import the class, so it must be at the top of a module.
     """
-    first = answers(plugin, nodes, pods)
-    assert answers(plugin, nodes, pods) == first, "asked again, it gave another answer"
-    assert answers(plugin, nodes, pods[::-1])[::-1] == first, "asked in reverse order, it gave another answer"
-    task = json.dumps([plugin.__module__, plugin.__qualname__, nodes, pods])
+    placed = (pod | {"metadata": {"namespace": "default"} | pod["metadata"]} for pod in pods)
+    events = [ev.Event(position, START, fact(each)) for position, each in enumerate((*nodes, *placed), 1)]
+    assert_none(plugin_difference(plugin, events, seeds), log_of(events), [OwnPlugin.of(plugin)])
+
+
+def plugin_difference(plugin: Plugin, events: Sequence[ev.Event], seeds: Sequence[str]) -> Difference | None:
+    """The first Pod that `events` add for which `plugin` gives two answers about the Nodes that they add."""
+    nodes = list({key_of(each): each for each in _added(events, ev.NodeAdded).values()}.values())
+    pods = _added(events, ev.PodAdded)
+    first = answers(plugin, nodes, list(pods.values()))
+    for side, others in _other_answers(plugin, nodes, list(pods.values()), first, seeds):
+        for (position, pod), one, other in zip(pods.items(), first, others, strict=True):
+            if unequal := first_unequal(one, other):
+                what = f"Plugin {plugin.name} gives two answers for Pod {key_of(pod)}."
+                options = ("--hash-seeds", ",".join(seeds)) if seeds else ()
+                return Difference(what, position, unequal, ("asked once", side), "plugin", options)
+    return None
+
+
+def _added(events: Sequence[ev.Event], kind: type[ev.Payload]) -> dict[int, Manifest]:
+    found = ((event.position, manifest_in(event)) for event in events if isinstance(event.payload, kind))
+    return {position: manifest for position, manifest in found if manifest}
+
+
+def _other_answers(
+    plugin: Plugin,
+    nodes: Sequence[Manifest],
+    pods: Sequence[Manifest],
+    first: Sequence[Answer],
+    seeds: Sequence[str],
+) -> Iterator[tuple[str, list[Answer]]]:
+    yield "asked again", answers(plugin, nodes, pods)
+    yield "asked in reverse order", answers(plugin, nodes, pods[::-1])[::-1]
+    if issubclass(plugin, NodeFilter):
+        yield "by rules_out", [each | {"refused": each["rules_out"]} for each in first]
     for seed in seeds:
-        there = json.loads(_elsewhere(task, seed))
-        assert there == first, f"in a process with PYTHONHASHSEED={seed}, it gave another answer"
+        yield f"PYTHONHASHSEED={seed}", _elsewhere(OwnPlugin.of(plugin), nodes, pods, seed)
 
 
-def answers(
-    plugin: type[NodeFilter | NodeScore], nodes: Sequence[Manifest], pods: Sequence[Manifest]
-) -> list[str]:
-    """What a new instance of `plugin` says of `nodes`: a line for each of `pods`, in their order."""
+def answers(plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest]) -> list[Answer]:
+    """What a new instance of `plugin` says of `nodes`, for each of `pods` in their order."""
     asked, columns = plugin(), NodeColumns(map(node_facts, nodes))
-    lines = []
-    for pod in pods:
-        shape = _shape(pod, labels=plugin.reads_labels)
-        said = _refusals(asked, columns, shape) if isinstance(asked, NodeFilter) else []
-        if isinstance(asked, NodeScore):
-            said.append(
-                f"points: {dict(zip(columns.names, asked.raw(columns, shape).tolist(), strict=True))}"
-            )
-        lines.append(f"{pod['metadata']['name']}: {'; '.join(said)}")
-    return lines
+    return [_answer(asked, columns, _shape(pod, labels=plugin.reads_labels)) for pod in pods]
 
 
-def _refusals(plugin: NodeFilter, columns: NodeColumns, shape: PodShape) -> list[str]:
-    refused = [node.name for node in columns.facts if plugin.rules_out(node, shape)]
-    at_once = [columns.names[row] for row in plugin.refused(columns, shape).nonzero()[0].tolist()]
-    assert at_once == refused, f"refused() and rules_out() differ: {at_once}, {refused}"
-    said = plugin.explain(shape, ClusterFacts(columns.facts)) if refused else ()
-    return [f"refuses {refused}", *(Audience().text(phrase(each)) for each in said)]
+def _answer(plugin: NodeFilter | NodeScore, columns: NodeColumns, shape: PodShape) -> Answer:
+    said: Answer = {}
+    if isinstance(plugin, NodeFilter):
+        said["rules_out"] = {node.name: bool(plugin.rules_out(node, shape)) for node in columns.facts}
+        said["refused"] = dict(zip(columns.names, plugin.refused(columns, shape).tolist(), strict=True))
+        sentences = (
+            plugin.explain(shape, ClusterFacts(columns.facts)) if any(said["refused"].values()) else ()
+        )
+        said["explain"] = [Audience().text(phrase(each)) for each in sentences]
+    if isinstance(plugin, NodeScore):
+        said["rate"] = dict(zip(columns.names, plugin.raw(columns, shape).tolist(), strict=True))
+    return said
 
 
 def _shape(pod: Manifest, *, labels: bool) -> PodShape:
@@ -74,25 +109,32 @@ def _shape(pod: Manifest, *, labels: bool) -> PodShape:
     return replace(shape, peer=peer_of(*seen)) if labels else shape
 
 
-def _elsewhere(task: str, seed: str) -> str:
-    path = os.pathsep.join(filter(None, sys.path))  # what is imported here is imported there
+def _elsewhere(
+    plugin: OwnPlugin, nodes: Sequence[Manifest], pods: Sequence[Manifest], seed: str
+) -> list[Answer]:
+    if plugin.problem:
+        raise GangerError(plugin.problem)
+    path = os.pathsep.join(
+        filter(None, (*sys.path, plugin.folder))
+    )  # what is imported here is imported there
     run = subprocess.run(
         [sys.executable, "-m", "ganger.testing.plugins"],
-        input=task,
+        input=json.dumps([plugin.name, nodes, pods]),
         env=os.environ | {"PYTHONHASHSEED": seed, "PYTHONPATH": path},
         capture_output=True,
         text=True,
         check=False,
     )
-    assert run.returncode == 0, run.stderr
-    return run.stdout
+    assert run.returncode == 0, f"the process with PYTHONHASHSEED={seed} has failed:\n{run.stderr}"
+    return msgspec.json.decode(run.stdout, type=list[Answer])
 
 
 def main() -> None:
     """Answer the task on standard input, for `assert_same_answers`."""
-    module, name, nodes, pods = json.load(sys.stdin)
-    plugin: Any = reduce(getattr, name.split("."), import_module(module))
-    json.dump(answers(plugin, nodes, pods), sys.stdout)
+    name, nodes, pods = json.load(sys.stdin)
+    with redirect_stdout(sys.stderr):  # a plugin may print
+        found = answers(resolve_name(name), nodes, pods)
+    json.dump(found, sys.stdout)
 
 
 if __name__ == "__main__":

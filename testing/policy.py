@@ -19,37 +19,62 @@ from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import pods_wanted
+from ganger.testing.differences import Difference, Unequal
+from ganger.testing.failures import assert_none
+from ganger.testing.lines import log_of
+
+
+class _Broken(Exception):
+    """A promise is broken: `field` has the value `found`, and the policy allows only `allowed`."""
+
+    def __init__(self, what: str, field: str, found: object, allowed: object) -> None:
+        super().__init__(what)
+        self.unequal = Unequal(field, found, allowed)
 
 
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
     """No Pod takes room that is reserved against it, none is evicted without a rule, and no hold is idle."""
-    state = State()
+    if (difference := policy_difference(State(), events)) is not None:
+        assert_none(difference, log_of(events))
+
+
+def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | None:
+    """The first of `events` that breaks a promise. They are folded into `state`."""
     priority, against = 0, list[Reservation]()
     for event in events:
-        match event.payload:
-            case ev.GroupAttempted() as attempt if state.policy is not None:
-                priority = state.queue.entities[attempt.entity].priority
-                found = reservations(state, attempt.at) if attempt.snapshot == state.position else ()
-                is_outdated = change_of_hold(state, attempt.at, partial(decide_for, state, now=attempt.at))
-                for each in () if is_outdated else found:
-                    _assert_can_use(state, each, attempt.at)
-                own = {each.purpose for each in found if attempt.entity in each.entities}
-                against = [
-                    each
-                    for each in found
-                    if attempt.entity not in each.entities
-                    and each.priority >= priority
-                    and not (each.purpose is Purpose.LONG_WAIT and own - {Purpose.LONG_WAIT})
-                    and not (each.purpose is Purpose.LONG_WAIT and _may_pass(state, attempt, each))
-                ]
-            case ev.PodBound() | ev.PodAssumed() as bound if state.policy is not None:
-                if not isinstance(bound, ev.BindingCompleted):
-                    _assert_leaves_room(state, bound.pod, bound.node, against)
-            case ev.PodEvicted() as evicted if state.policy is not None:
-                _assert_may_go(state, evicted, priority)
-            case _:
-                pass
+        try:
+            match None if state.policy is None else event.payload:
+                case ev.GroupAttempted() as attempt:
+                    priority = state.queue.entities[attempt.entity].priority
+                    against = _reserved_against(state, attempt, priority)
+                case ev.PodBound() | ev.PodAssumed() as bound if not isinstance(bound, ev.BindingCompleted):
+                    _check_leaves_room(state, bound.pod, bound.node, against)
+                case ev.PodEvicted() as evicted:
+                    _check_may_go(state, evicted, priority)
+                case _:
+                    pass
+        except _Broken as broken:
+            what, sides = f"The policy gpu is broken: {broken}.", ("in the log", "the policy needs")
+            return Difference(what, event.position, broken.unequal, sides, "policy")
         fold(state, (event,))
+    return None
+
+
+def _reserved_against(state: State, attempt: ev.GroupAttempted, priority: int) -> list[Reservation]:
+    """The reservations that `attempt` must leave alone. Each reservation must be of use."""
+    found = reservations(state, attempt.at) if attempt.snapshot == state.position else ()
+    is_outdated = change_of_hold(state, attempt.at, partial(decide_for, state, now=attempt.at))
+    for each in () if is_outdated else found:
+        _check_can_use(state, each, attempt.at)
+    own = {each.purpose for each in found if attempt.entity in each.entities}
+    return [
+        each
+        for each in found
+        if attempt.entity not in each.entities
+        and each.priority >= priority
+        and not (each.purpose is Purpose.LONG_WAIT and own - {Purpose.LONG_WAIT})
+        and not (each.purpose is Purpose.LONG_WAIT and _may_pass(state, attempt, each))
+    ]
 
 
 def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bool:
@@ -65,7 +90,7 @@ def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bo
     return end is not None and end <= (hold.expected_end_us or 0)
 
 
-def _assert_leaves_room(state: State, key: str, node: str, against: Sequence[Reservation]) -> None:
+def _check_leaves_room(state: State, key: str, node: str, against: Sequence[Reservation]) -> None:
     pod, reserved = state.pods[key], Counter[str]()
     for share in (share for each in against for share in each.shares if share.node == node):
         reserved.update({name: int(n) * share.pods for name, n in ((PODS, 1), *share.shape.requests)})
@@ -73,22 +98,29 @@ def _assert_leaves_room(state: State, key: str, node: str, against: Sequence[Res
         has, used = state.nodes.facts(node).allocatable, state.nodes.used(node)
         for name, amount in pod.spec.shape.requests:
             left = int(has.get(name, 0)) - used.get(name, 0) - int(amount)
-            assert not reserved[name] or left >= reserved[name], f"{key} takes reserved {name} on {node}"
+            if reserved[name] and left < reserved[name]:
+                what = f"{key} takes reserved {name} on {node}"
+                raise _Broken(what, f"the free {name} of {node}", left, f"at least {reserved[name]}")
 
 
-def _assert_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
+def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
     victim, policy = state.pods[evicted.pod], state.policy
-    if not evicted.released:
-        assert unit_priority(state, victim) < priority, f"{victim.key} is evicted, but has no lower priority"
-        return
-    assert policy is not None
-    since, after = state.vacancies[state.entity_name(victim)].short_us, policy.release_short_gang_after_us
-    assert None not in (since, after), f"{victim.key} is released, but its gang may stay"
-    assert evicted.at >= (since or 0) + (after or 0), f"{victim.key} is released too early"
-    assert unit_priority(state, victim) <= priority, f"{victim.key} is released for a lower priority"
+    own, most = unit_priority(state, victim), priority if evicted.released else priority - 1
+    if own > most:
+        what = f"{victim.key} is {'released' if evicted.released else 'evicted'} for too low a priority"
+        raise _Broken(what, "the victim's priority", own, f"at most {most}")
+    if evicted.released:
+        assert policy is not None
+        since, after = state.vacancies[state.entity_name(victim)].short_us, policy.release_short_gang_after_us
+        if since is None or after is None:
+            raise _Broken(f"{victim.key} is released, but its gang may stay", "released", True, False)
+        if evicted.at < since + after:
+            raise _Broken(
+                f"{victim.key} is released too early", "at", evicted.at, f"at least {since + after}"
+            )
 
 
-def _assert_can_use(state: State, held: Reservation, now: int) -> None:
+def _check_can_use(state: State, held: Reservation, now: int) -> None:
     """Kept room is for a gang that runs, or a service that lacks Pods.
 
     One that holds nodes starts once the others have ended.
@@ -97,10 +129,12 @@ def _assert_can_use(state: State, held: Reservation, now: int) -> None:
     if held.entity in state.lost_replicas:
         bound = [pod for pod in state.pods.values() if pod.service == held.entity and pod.node]
         count = sum(not (pod.deletion or pod.terminal) for pod in bound)
-        assert count < (pods_wanted(state.read_objects, held.entity) or 0), f"{key} lacks no Pod"
+        if count >= (wanted := pods_wanted(state.read_objects, held.entity) or 0):
+            raise _Broken(f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}")
         return
     if held.purpose is not Purpose.LONG_WAIT:
-        assert any(pod.deletion is None for pod in state.bound_below(kind, key)), f"{key} does not run"
+        if not any(pod.deletion is None for pod in state.bound_below(kind, key)):
+            raise _Broken(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
         return
     pods = members_of(state, state.queue.entities[held.entity])
     if state.has_claims(pods):
@@ -123,4 +157,6 @@ def _assert_can_use(state: State, held: Reservation, now: int) -> None:
         if claim.reserved_for and all(user.uid in ended for user in claim.reserved_for):
             later.devices.remove("ResourceClaim", claim.key)
     decision = decide_for(later, later.queue.entities[held.entity], now)
-    assert decision.bindings, f"{key} holds {held.nodes}, but would not start if the others ended"
+    if not decision.bindings:
+        what = f"{key} holds {held.nodes}, but would not start if the others ended"
+        raise _Broken(what, "the outcome then", decision.attempt.outcome, "scheduled")

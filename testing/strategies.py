@@ -41,6 +41,7 @@ PARENTS = ("c0", "c1", "c2", "c3")
 HIGH_PARENT = PARENTS[-1]
 """The parent with the priority of the Pods in HIGH_GROUP."""
 BUDGETS = ("b0", "b1")
+SMALL_GROUP = "small"
 DEDICATED = {"key": "dedicated", "value": "gpu", "effect": "NoSchedule"}
 DISLIKED = {"key": "old", "value": "", "effect": "PreferNoSchedule"}
 FINALIZER = "example.com/held"
@@ -50,15 +51,15 @@ ZONE = "topology.kubernetes.io/zone"
 CLASSES = (priority_class("high", 100), priority_class("calm", 100, "Never"))
 
 
-def _node(random: Random) -> Manifest:
+def _node(random: Random, name: str = "", *, is_open: bool = False) -> Manifest:
     return node(
-        random.choice(NODES),
+        name or random.choice(NODES),
         cpu=random.choice(["1", "2", "4"]),
         gpu=random.choice([None, 1, 2]),
         pods=random.choice([2, 110, 110]),
         labels={ZONE: random.choice("ab")},
         taints=random.choice([[], [], [], [DEDICATED], [DISLIKED]]),
-        unschedulable=random.random() < 0.1,
+        unschedulable=random.random() < 0.1 and not is_open,
     )
 
 
@@ -163,6 +164,20 @@ def _of_a_team(random: Random) -> tuple[Manifest, ...]:
     return gang
 
 
+def _contest(random: Random) -> tuple[Manifest, ...]:
+    """Two to four nodes, and small Pods that fit on each of them. So only the scores choose their nodes."""
+    nodes = [
+        _node(random, name, is_open=True) for name in random.sample(NODES, random.randint(2, len(NODES)))
+    ]
+    brief = {"ganger.dev/run-seconds": "3"}
+    gang = random.choice([None, SMALL_GROUP])
+    pods = [
+        pod(f"small-{number}", cpu="250m", group=gang, annotations=brief, tolerations=[TOLERATION])
+        for number in range(3)
+    ]
+    return (*nodes, *([group(gang, len(pods))] if gang else []), *pods)
+
+
 # Created once. Hypothesis then chooses among them, and failing examples shrink to few of them.
 SOME_NODES = [_node(Random(seed)) for seed in range(60)]
 SOME_GROUPS = [_group(Random(seed)) for seed in range(40)]
@@ -172,6 +187,7 @@ SOME_GANGS_OF_TEAMS = [_of_a_team(Random(seed)) for seed in range(100)]
 SOME_COMPOSITES = [_composite(Random(seed)) for seed in range(60)]
 SOME_TREES = [_tree(Random(seed)) for seed in range(200)]
 SOME_BUDGETS = [_budget(Random(seed)) for seed in range(20)]
+SOME_CONTESTS = [_contest(Random(seed)) for seed in range(60)]
 
 
 def _among(values: Sequence[T]) -> st.SearchStrategy[T]:
@@ -219,6 +235,11 @@ MACHINE_ACTIONS = st.one_of(
 def node_manifests() -> st.SearchStrategy[Manifest]:
     """Nodes of four names."""
     return _NODE_MANIFESTS
+
+
+def contests() -> st.SearchStrategy[tuple[Manifest, ...]]:
+    """Nodes, and a few brief Pods that fit on each node, so that the scores decide."""
+    return _among(SOME_CONTESTS)
 
 
 def pod_manifests() -> st.SearchStrategy[Manifest]:

@@ -83,6 +83,21 @@ def encode_state(state: State) -> bytes:
     return _encode(image)
 
 
+def encoded_parts(state: State) -> dict[str, object]:
+    """What `encode_state` encodes, by name. The records are not in columns, but under their keys."""
+    image = _image_of(state)
+    return msgspec.structs.asdict(image) | {
+        "pods": state.pods,
+        "groups": state.groups,
+        "composites": state.composites,
+        "nodes": {record.key: {"record": record, "facts": facts} for record, facts in image.nodes},
+        "entities": {entity.name: entity for entity in image.entities},
+        "read_objects": {
+            kind: dict(sorted(some.items())) for kind, some in sorted(state.read_objects.items())
+        },
+    }
+
+
 def copy_state(state: State) -> State:
     """An equal State. It shares the specs of Pods, which never change and can be most of a State."""
     image = _image_of(state)

@@ -1,0 +1,84 @@
+"""Repeats the decisions of a log, and finds the first one that differs."""
+
+from typing import Any
+
+import msgspec
+
+from ganger.domain.log.events import GroupAttempted
+from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.decision import Decision
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.domain.state.state import State
+from ganger.replay.replay import Divergence, Source, replay
+from ganger.testing.differences import MISSING, Difference, Unequal, between_states, first_unequal
+from ganger.testing.failures import REPLAY
+from ganger.testing.lines import events_of, first_state
+
+
+def replay_difference(source: Source) -> Difference | None:
+    """Raises CorruptLog if the hash chain is broken."""
+    divergence = replay(source).divergence
+    return None if divergence is None else _of_divergence(divergence)
+
+
+def _of_divergence(found: Divergence) -> Difference:
+    attempt = f"The attempt at position {found.attempt}{f' of {found.entity}' if found.entity else ''}"
+    if found.overtaken is not None:
+        what = f"{attempt} was committed although an event had made it invalid."
+        unequal = Unequal("(position)", found.snapshot, found.overtaken)
+        return Difference(
+            what, found.position, unequal, ("its snapshot", "that event"), "replay", command=REPLAY
+        )
+    payloads = [
+        MISSING if each is None else msgspec.json.decode(each) for each in (found.recorded, found.decided)
+    ]
+    unequal = Unequal("(the event)", *payloads)
+    if found.recorded is not None and found.decided is not None and found.differences:
+        first = found.differences[0]
+        values = (
+            MISSING if each is None else msgspec.json.decode(each) for each in (first.recorded, first.decided)
+        )
+        unequal = Unequal(first.path, *values)
+    what = f"{attempt} is different when repeated."
+    return Difference(
+        what, found.position, unequal, ("in the log", "decided again"), "replay", command=REPLAY
+    )
+
+
+def snapshot_difference(source: Source) -> Difference | None:
+    """Decides before each attempt and at the end: on the running State, and on a snapshot of it."""
+    state = first_state(source)
+    for event in events_of(source):
+        if isinstance(event.payload, GroupAttempted) and (found := _decide_twice(state, event.at)):
+            return found
+        fold(state, (event,))
+    return _decide_twice(state, state.at)
+
+
+def _decide_twice(state: State, now: int) -> Difference | None:
+    before = encode_state(state)
+    first, second = decide(state, now), decide(decode_state(before), now)
+    if encode_state(state) != before:
+        changed = between_states(decode_state(before), state)
+        return Difference(
+            "Deciding has changed the State.", state.position, changed, ("before", "after"), "snapshot"
+        )
+    if first == second or (unequal := first_unequal(plain(first), plain(second))) is None:
+        return None
+    what = "The next decision is different when it is made twice."
+    return Difference(what, state.position, unequal, ("on the running State", "on a snapshot"), "snapshot")
+
+
+def plain(decision: Decision | None) -> dict[str, Any]:
+    """A decision as plain data, with its batch and everything that it depends on."""
+    if decision is None:
+        return {"events": []}
+    fields = msgspec.structs.asdict(decision)
+    events = [{type(each).__name__: each} for each in fields.pop("payloads")]
+    encoded = msgspec.json.encode({"events": events, **_with_sorted_sets(fields)})
+    return msgspec.json.decode(encoded, type=dict[str, Any])
+
+
+def _with_sorted_sets(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: sorted(each) if isinstance(each, frozenset) else each for name, each in fields.items()}

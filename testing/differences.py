@@ -1,0 +1,128 @@
+"""Finds the first field in which two values differ, such as two States or two decisions."""
+
+from collections import deque
+from collections.abc import Iterator, Mapping
+from enum import Enum
+from itertools import zip_longest
+from typing import Any, Final, Literal, NamedTuple, TypeAlias
+
+import msgspec
+import numpy as np
+
+from ganger.domain.nodes.node_columns import NodeColumns
+from ganger.domain.state.snapshots.codec import encode_state, encoded_parts
+from ganger.domain.state.state import State
+
+_WIDEST: Final = 300
+MISSING: Final = "(missing)"
+
+Check: TypeAlias = Literal["fold", "fork", "replay", "snapshot", "policy", "processes", "plugin"]
+
+
+class Unequal(NamedTuple):
+    """A `field`, such as `pods['default/a'].node`, and its two values."""
+
+    field: str
+    first: Any
+    second: Any
+
+
+class Difference(NamedTuple):
+    """What a check has found at `position` of a log. `sides` say where each of the two values is from.
+
+    `python -m ganger.testing` shows it again by `check` with `options`, unless it has a `command` of its own,
+    in which `{log}` stands for the file.
+    """
+
+    what: str
+    position: int
+    unequal: Unequal
+    sides: tuple[str, str]
+    check: Check = "fold"
+    options: tuple[str, ...] = ()
+    command: str = ""
+
+    def lines(self) -> list[str]:
+        rows = [
+            ("position", str(self.position)),
+            ("field", self.unequal.field),
+            *zip(self.sides, map(_shortened, self.unequal[1:]), strict=True),
+        ]
+        width = max(len(label) for label, _ in rows)
+        return [self.what, *(f"  {label:<{width}}  {value}" for label, value in rows)]
+
+
+def _shortened(value: object) -> str:
+    text = MISSING if value == MISSING else repr(value)
+    return text if len(text) <= _WIDEST else f"{text[: _WIDEST - 1]}…"
+
+
+def between_states(first: State, second: State) -> Unequal:
+    """The first field in which two States differ whose snapshots are not equal."""
+    found = first_unequal(encoded_parts(first), encoded_parts(second))
+    return found or Unequal("(the snapshot)", encode_state(first), encode_state(second))
+
+
+def first_unequal(first: object, second: object) -> Unequal | None:
+    """None if both are equal. The order of a mapping counts: it can decide what is chosen."""
+    return next(_unequal(first, second, ""), None)
+
+
+def _unequal(first: Any, second: Any, path: str) -> Iterator[Unequal]:
+    if first is second:
+        return
+    if type(first) is type(second) and (names := _fields_of(first)):
+        first, second = ({name: getattr(each, name) for name in names} for each in (first, second))
+    if isinstance(first, Mapping) and isinstance(second, Mapping):
+        for key in {**first, **second}:
+            is_name = isinstance(key, str) and key.isidentifier()
+            below = f"{path}.{key}".lstrip(".") if is_name else f"{path}[{key!r}]"
+            yield from _unequal(first.get(key, MISSING), second.get(key, MISSING), below)
+        if list(first) != list(second):
+            yield Unequal(f"{path} (the order of its keys)", list(first), list(second))
+    elif isinstance(first, list | tuple) and isinstance(second, list | tuple):
+        for index, pair in enumerate(zip_longest(first, second, fillvalue=MISSING)):
+            yield from _unequal(*pair, f"{path}[{index}]")
+    elif first != second:
+        yield Unequal(path, first, second)
+
+
+def _fields_of(value: object) -> tuple[str, ...]:
+    """Those of a Struct or a NamedTuple."""
+    return tuple(getattr(value, "__struct_fields__", getattr(value, "_fields", ())))
+
+
+def picture_of(state: State) -> object:
+    """A deep copy of all that can change in `state`, its indexes too, as plain data."""
+    seen: set[int] = set()
+
+    def copied(value: Any) -> object:
+        if isinstance(value, tuple):
+            parts = tuple(map(copied, value))
+            return dict(zip(names, parts, strict=True)) if (names := _fields_of(value)) else parts
+        if isinstance(value, set):
+            return frozenset(value)
+        if isinstance(value, np.ndarray):
+            return value.tolist()
+        if isinstance(value, list | deque):
+            return list(map(copied, value))
+        if (fields := _parts_of(value)) is None:
+            return value
+        if id(value) in seen:  # an index refers to records, which are in the picture already
+            return type(value).__name__
+        seen.add(id(value))
+        return {key: copied(part) for key, part in fields.items()}
+
+    return copied(state)
+
+
+def _parts_of(value: Any) -> Mapping[Any, Any] | None:
+    """None for a value that cannot change. Forks share NodeColumns, in which only caches change."""
+    if isinstance(value, dict):
+        return value
+    if isinstance(value, msgspec.Struct):
+        return None if value.__struct_config__.frozen else msgspec.structs.asdict(value)
+    if isinstance(value, NodeColumns | Enum | type) or not type(value).__module__.startswith("ganger."):
+        return None
+    names = (*getattr(value, "__slots__", ()), *getattr(value, "__dict__", ()))
+    return {name: getattr(value, name, MISSING) for name in names} or None

@@ -1,0 +1,107 @@
+"""A failed check explains itself: the difference, the steps before it, a saved log, and a command."""
+
+import os
+import shlex
+import sys
+from collections.abc import Iterator, Sequence
+from functools import cache
+from pathlib import Path
+from tempfile import mkdtemp
+from typing import Final
+
+from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import so_many
+from ganger.domain.log.events import Event, GroupAttempted, PodAdded
+from ganger.replay.replay import ArchivedLog, Source, StoredLog
+from ganger.store.chain import EMPTY_HEAD, Head
+from ganger.store.files.archive import event_row, header_line, start_rows
+from ganger.testing.differences import Difference
+from ganger.testing.lines import events_of, manifest_in
+from ganger.testing.own_plugins import OwnPlugin, own_plugins
+from ganger.testing.readable_actions import main_facts
+
+FOLDER_VARIABLE: Final = "GANGER_FAILED_LOGS"
+REPLAY: Final = "ganger replay {log}"
+_MOST_STEPS: Final = 30
+
+
+class DifferenceFound(AssertionError):
+    """A check has found `difference`. The `command` shows it again, on the file `log`."""
+
+    def __init__(self, message: str, difference: Difference, log: Path, command: str) -> None:
+        super().__init__(message)
+        self.difference, self.log, self.command = difference, log, command
+
+
+def assert_none(difference: Difference | None, source: Source, plugins: Sequence[OwnPlugin] = ()) -> None:
+    """Raise DifferenceFound for a `difference` in `source`. The command also checks the `plugins`.
+
+    All checks fail in this one place. So Hypothesis takes a fault that shows in several ways for one fault.
+    """
+    __tracebackhide__ = True
+    if difference is None:
+        return
+    log, own = saved(source), list(dict.fromkeys((*plugins, *own_plugins(source))))
+    command = _command(difference, log, own)
+    lines = [
+        *difference.lines(),
+        *steps(source, difference.position),
+        f"The log is in {log}. To see the difference:",
+        f"  {command}",
+        *(f"But {each.problem}." for each in own if each.problem),
+    ]
+    raise DifferenceFound("\n".join(lines), difference, log, command)
+
+
+def steps(source: Source, position: int) -> Iterator[str]:
+    """The last events up to `position`, each with its position, and its time since the first event."""
+    events = [each for each in events_of(source) if each.position <= position]
+    if not events:
+        return
+    earlier = len(events) - _MOST_STEPS
+    yield f"The steps, without {so_many(earlier, 'earlier event')}:" if earlier > 0 else "The steps:"
+    for event in events[-_MOST_STEPS:]:
+        seconds = (event.at - events[0].at) / SECOND
+        yield f"  {event.position:>4} {seconds:>7g}s  {_step(event)}"
+
+
+def _step(event: Event) -> str:
+    match event.payload:
+        case GroupAttempted(entity=entity):
+            return f"{entity.replace('/', ' ', 1)}, {summary_of(event.payload, entity)}"
+        case PodAdded():
+            return summary_of(event.payload, "") + main_facts(manifest_in(event))
+        case other:
+            return summary_of(other, "")
+
+
+def saved(source: Source) -> Path:
+    """A file with the log. It is named by its hash, since a test can fail with many logs."""
+    if isinstance(source, ArchivedLog):
+        return source.path
+    beginning = source.log.beginning() if isinstance(source, StoredLog) else None
+    events = list(source.events())
+    head = EMPTY_HEAD if beginning is None else beginning.head
+    head = Head(events[-1].position, events[-1].hash, events[-1].at) if events else head
+    folder = Path(os.environ.get(FOLDER_VARIABLE) or _temporary_folder()).absolute()
+    folder.mkdir(parents=True, exist_ok=True)
+    file = folder / f"{head.hash.hex()[:12]}.jsonl"
+    rows = (event_row(each.hash, each.line) for each in events)
+    file.write_bytes(b"".join((header_line("test", beginning, head), *start_rows(beginning), *rows)))
+    return file
+
+
+@cache
+def _temporary_folder() -> str:
+    return mkdtemp(prefix="ganger-failed-")
+
+
+def _command(difference: Difference, log: Path, plugins: Sequence[OwnPlugin]) -> str:
+    if difference.command and not (plugins and REPLAY in difference.command):  # `ganger` lacks these plugins
+        return difference.command.replace("{log}", shlex.quote(str(log)))
+    folders = os.pathsep.join(dict.fromkeys(each.folder for each in plugins if each.folder))
+    named = (word for each in plugins for word in ("--plugin", each.name))
+    options = "--first", difference.check, *difference.options, *named
+    words = shlex.join((sys.executable, "-m", "ganger.testing", *options, str(log)))
+    return f"PYTHONPATH={shlex.quote(folders)} {words}" if folders else words

@@ -1,0 +1,55 @@
+"""How another process gets the plugins that a test has given to `install`."""
+
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import NamedTuple
+
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.nodes.plugins.installed import install, installed, load_with
+from ganger.replay.replay import Source
+from ganger.testing.lines import events_of, first_state
+from ganger.worker.load_plugins import plugin_in_packages
+
+
+class OwnPlugin(NamedTuple):
+    """The class of a plugin as `module:Class`, and the `folder` from which its module is imported."""
+
+    name: str
+    folder: str
+
+    @classmethod
+    def of(cls, plugin: type) -> "OwnPlugin":
+        module = sys.modules.get(plugin.__module__)
+        if not (file := getattr(module, "__file__", None)):
+            return cls(f"{plugin.__module__}:{plugin.__qualname__}", "")
+        path = Path(file).absolute()
+        name = path.stem if plugin.__module__ == "__main__" else plugin.__module__
+        folder = path.parents[name.count(".") + (path.stem == "__init__")]
+        return cls(f"{name}:{plugin.__qualname__}", str(folder))
+
+    @property
+    def problem(self) -> str:
+        """Why no other process can import it; empty if one can."""
+        if self.folder and "<locals>" not in self.name:
+            return ""
+        return f"another process cannot import plugin {self.name}: define it at the top of a module"
+
+
+def own_plugins(source: Source) -> list[OwnPlugin]:
+    """The plugins that the log enables, and that no installed package has."""
+    configurations = (first_state(source).config, *(event.payload for event in events_of(source)))
+    enabled = (each.added_plugins for each in configurations if isinstance(each, SchedulerConfigured))
+    names = sorted(set[str]().union(*enabled))
+    found = (installed(name) for name in names if plugin_in_packages(name) is None)
+    return [OwnPlugin.of(type(each)) for each in found if each is not None]
+
+
+def install_all(plugins: Iterable[OwnPlugin]) -> None:
+    """Make `plugins` and those of installed packages available in this process."""
+    load_with(plugin_in_packages)
+    for name, folder in plugins:
+        if folder and folder not in sys.path:
+            sys.path.append(folder)
+        install(resolve_name(name)())

@@ -1,0 +1,133 @@
+"""Compares what other processes make of a log. Each has another hash seed, and another time of day."""
+
+import hashlib
+import os
+import secrets
+import subprocess
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from types import TracebackType
+from typing import Final, Self
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.errors import GangerError
+from ganger.domain.state.snapshots.codec import decode_state
+from ganger.replay.replay import Source
+from ganger.testing.differences import Difference, between_states, first_unequal
+from ganger.testing.failures import REPLAY, assert_none
+from ganger.testing.folds import PIECES
+from ganger.testing.lines import Log, source_of
+from ganger.testing.log_digest import Answer, Task
+from ganger.testing.own_plugins import own_plugins
+
+HASH_SEEDS: Final = ("0", "1", "4711", "random")
+"""PYTHONHASHSEED of the processes. The last one is random."""
+
+_SIZES: Final = (1000, *PIECES)
+_CLOCKS_APART_S: Final = 90_061
+"""A day, an hour, a minute and a second. So a clock shows even if it is read in whole days or seconds."""
+
+
+class Processes:
+    """Processes with different hash seeds, each of which folds and schedules the same log.
+
+    Use it as a context. Starting them takes about a second, so share them in a test module. They import the
+    plugins that were given to `install`.
+    """
+
+    def __init__(self, seeds: Iterable[str] = HASH_SEEDS) -> None:
+        # A random seed is drawn here, so that a failure can name it.
+        self._seeds = tuple(str(secrets.randbits(32)) if each == "random" else each for each in seeds)
+        self._running: list[subprocess.Popen[str]] = []
+
+    def __enter__(self) -> Self:
+        path = os.pathsep.join(filter(None, sys.path))  # so that the processes import the same code
+        for number, seed in enumerate(self._seeds):
+            self._running.append(
+                subprocess.Popen(
+                    [sys.executable, "-m", "ganger.testing.other_process", str(number * _CLOCKS_APART_S)],
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.PIPE,
+                    text=True,
+                    env=os.environ | {"PYTHONHASHSEED": seed, "PYTHONPATH": path},
+                )
+            )
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        for process in self._running:
+            process.communicate()
+        self._running.clear()
+
+    def assert_agree(self, source: Log) -> None:
+        """All processes compute the same State and the same decisions."""
+        log = source_of(source)
+        assert_none(self.difference(log), log)
+
+    def answers(self, source: Source) -> list[str]:
+        """A hash of what each process makes of the log."""
+        found = self._ask(_task_for(source))
+        return [hashlib.sha256(msgspec.msgpack.encode(each)).hexdigest() for each in found]
+
+    def difference(self, source: Source) -> Difference | None:
+        """The earliest difference between two processes, or between a process and the log."""
+        task = _task_for(source)
+        found = min(self._differences(task, self._ask(task)), key=lambda each: each.position, default=None)
+        return found and found._replace(check="processes", options=("--hash-seeds", ",".join(self._seeds)))
+
+    def _differences(self, task: Task, answers: Sequence[Answer]) -> Iterator[Difference]:
+        names = [f"PYTHONHASHSEED={seed}" for seed in self._seeds]
+        first = answers[0]
+        for index, answer in enumerate(answers):
+            sides = names[0], names[index]
+            if answer.state != first.state:
+                one, other = (decode_state(each.state) for each in self._earliest(task, answers, index))
+                what = "Two processes with different hash seeds and clocks fold to different States."
+                yield Difference(what, one.position, between_states(one, other), sides)
+            if (found := answer.replayed) is not None:
+                yield found._replace(sides=(found.sides[0], names[index]), command=f"{names[index]} {REPLAY}")
+            if unequal := first_unequal({"decisions": first.decisions}, {"decisions": answer.decisions}):
+                what = "Two processes with different hash seeds and clocks make different next decisions."
+                yield Difference(what, decode_state(first.state).position, unequal, sides)
+
+    def _earliest(self, task: Task, at_end: Sequence[Answer], index: int) -> tuple[Answer, Answer]:
+        """The answers of the first process and of the one at `index`, where their States begin to differ."""
+        traced = self._ask(replace(task, is_traced=True))
+        pairs = enumerate(zip(traced[0].trace, traced[index].trace, strict=True), 1)
+        if count := next((count for count, (one, other) in pairs if one != other), None):
+            earlier = self._ask(replace(task, lines=task.lines[:count], is_traced=True))
+            if earlier[0].state != earlier[index].state:
+                return earlier[0], earlier[index]
+        return at_end[0], at_end[index]
+
+    def _ask(self, task: Task) -> list[Answer]:
+        """Each process reads the log in pieces of another size."""
+        if not self._running:
+            raise GangerError("the processes do not run: use them in `with Processes() as processes:`")
+        for number, process in enumerate(self._running):
+            assert process.stdin is not None
+            own = replace(task, size=_SIZES[number % len(_SIZES)])
+            process.stdin.write(msgspec.msgpack.encode(own).hex() + "\n")
+            process.stdin.flush()
+        answers = [_answer_of(process) for process in self._running]
+        for seed, answer in zip(self._seeds, answers, strict=True):
+            assert not answer.error, f"the process with PYTHONHASHSEED={seed} has failed:\n{answer.error}"
+        return answers
+
+
+def _task_for(source: Source) -> Task:
+    plugins = own_plugins(source)
+    if problem := next((each.problem for each in plugins if each.problem), None):
+        raise GangerError(problem)
+    return Task([stored.line for stored in source.events()], source.beginning(), plugins)
+
+
+def _answer_of(process: subprocess.Popen[str]) -> Answer:
+    assert process.stdout is not None
+    line = process.stdout.readline()
+    assert line, f"process {process.pid} has ended: {process.poll()}"
+    return msgspec.msgpack.decode(bytes.fromhex(line), type=Answer)

@@ -1,0 +1,354 @@
+"""The checks of `ganger.testing` find planted faults. A failure names the place, and a command shows it."""
+
+import os
+import subprocess
+import sys
+from contextlib import closing
+from pathlib import Path
+from typing import ClassVar
+
+import pytest
+from hypothesis import Phase, seed, settings
+from hypothesis.stateful import invariant, run_state_machine_as_test
+from msgspec.structs import replace
+
+from examples.any_order import SETTINGS
+from ganger.domain.errors import GangerError
+from ganger.domain.log import events as ev
+from ganger.domain.nodes.plugins.installed import install
+from ganger.domain.state import reducer
+from ganger.domain.state.queue import Queue
+from ganger.domain.state.snapshots.codec import decode_state
+from ganger.replay.exporting.retention import prune
+from ganger.replay.replay import ArchivedLog, StoredLog, replay
+from ganger.store.engine import open_store
+from ganger.testing import decisions, folds
+from ganger.testing.actions import ConfigureScheduler
+from ganger.testing.determinism import (
+    Processes,
+    assert_decides_alike,
+    assert_deterministic,
+    assert_folds_alike,
+    assert_replays,
+)
+from ganger.testing.differences import MISSING
+from ganger.testing.failures import FOLDER_VARIABLE, DifferenceFound
+from ganger.testing.lines import Lines, lines_of, log_of
+from ganger.testing.machine import ClusterMachine
+from ganger.testing.manifests import configuration, node, pod, priority_class
+from ganger.testing.memory_cluster import MemoryCluster
+from ganger.testing.plugins import assert_same_answers
+from ganger.testing.policy import assert_policy_holds
+from support.commands.forking import search_path
+from support.objects import planted_faults as faults
+from support.paths import REPO, TESTS
+from support.suite.rounds import rounds
+
+pytestmark = pytest.mark.processes
+
+NODES = [node(f"n{number}", cpu="2") for number in range(6)]
+UNSHRUNK = settings(SETTINGS, phases=[Phase.generate])
+
+
+@pytest.fixture(autouse=True)
+def failed_logs(tmp_path, monkeypatch):
+    monkeypatch.setenv(FOLDER_VARIABLE, str(tmp_path / "failed logs"))
+
+
+@pytest.fixture(scope="module")
+def processes():
+    with Processes(("1", "2")) as started:
+        yield started
+
+
+@pytest.fixture
+def everywhere(tmp_path, monkeypatch):
+    """Plants a fault in each process that is started afterwards."""
+
+    def plant(call):
+        imports = "import operator, time\nfrom support.objects.planted_faults import *\n"
+        (tmp_path / "sitecustomize.py").write_text(imports + call)
+        monkeypatch.syspath_prepend(tmp_path)
+        monkeypatch.setenv("PYTHONPATH", os.pathsep.join(map(str, (tmp_path, TESTS, REPO))))
+
+    return plant
+
+
+def scheduled(score=None):
+    """Position 7 adds the Pod `a`, and 9 the Pod `b`, which fits nowhere. With a score, each is one later."""
+    cluster = MemoryCluster(*NODES)
+    if score is not None:
+        install(score())
+        cluster.configure(faults.enabling(score))
+    cluster.apply([pod("a", cpu="1"), pod("passing"), pod("b", cpu="3")])
+    return Lines(lines_of(cluster.decide()))
+
+
+def failure_of(check, *arguments, **options):
+    with pytest.raises(DifferenceFound) as raised:
+        check(*arguments, **options)
+    return raised.value
+
+
+def place_of(failure):
+    return failure.difference.position, failure.difference.unequal.field
+
+
+def shown_by(failure):
+    """What the command of the failure prints in a shell."""
+    assert failure.command in str(failure)
+    environment = os.environ | {"PATH": f"{Path(sys.executable).parent}:{search_path()}"}
+    done = subprocess.run(
+        failure.command, shell=True, env=environment, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 1, done.stdout + done.stderr
+    return done.stdout
+
+
+def run_machine(store, *, score=None, number=0, processes=None, machine=ClusterMachine):
+    class WithScore(machine):
+        configuration: ClassVar = score and faults.enabling(score)
+
+    if score is not None:
+        install(score())
+    factory = seed(number)(lambda: WithScore(store, processes=processes))
+    run_state_machine_as_test(factory, settings=UNSHRUNK)
+
+
+# The four faults
+
+
+@pytest.mark.parametrize("score", [faults.RandomScore, faults.UnseededScore])
+@pytest.mark.parametrize("number", range(rounds(2, ci=10)))
+def test_the_machine_finds_a_random_score(sqlite_store, score, number):
+    with pytest.raises((DifferenceFound, ExceptionGroup)) as raised:  # Hypothesis wraps a flaky failure
+        run_machine(sqlite_store, score=score, number=number)
+    failure = getattr(raised.value, "exceptions", [raised.value])[0]
+    assert failure.difference.unequal.field.endswith("node")
+    assert f"--plugin support.objects.planted_faults:{score.name}" in failure.command
+
+
+def test_the_machine_passes_with_a_sound_score_and_keeps_its_configuration(sqlite_store, processes):
+    class Kept(ClusterMachine):
+        @invariant()
+        def the_score_is_enabled(self):
+            self.act([ConfigureScheduler(configuration())])
+            assert self.state.config.added_plugins == {"SoundScore"}
+
+    install(faults.SoundScore())
+    Kept.configuration = faults.enabling(faults.SoundScore)
+    small = settings(UNSHRUNK, max_examples=2, stateful_step_count=4)
+    run_state_machine_as_test(lambda: Kept(sqlite_store, processes=processes), settings=small)
+
+
+def test_a_clock_in_the_reducer_is_found_at_its_event_although_the_pod_is_deleted(monkeypatch, everywhere):
+    cluster = MemoryCluster(*NODES, pod("a"))
+    cluster.delete("Pod", "default/a")
+    faults.clock_in_the_reducer(monkeypatch.setitem)
+    failure = failure_of(assert_folds_alike, Lines(lines_of(cluster)))
+    assert place_of(failure) == (7, "pods['default/a'].created_us")
+    _, first, second = failure.difference.unequal
+    assert first < second
+    assert all(
+        str(each) in str(failure) for each in (first, second, "Node n5 created", "Pod default/a created")
+    )
+    everywhere("clock_in_the_reducer(operator.setitem)")
+    assert "pods['default/a'].created_us" in shown_by(failure)
+
+
+def test_the_machine_finds_a_clock_in_the_reducer(sqlite_store, monkeypatch):
+    faults.clock_in_the_reducer(monkeypatch.setitem)
+    failure = failure_of(run_machine, sqlite_store)
+    assert failure.difference.unequal.field == "pods['default/small-0'].created_us"
+    printed = "\n".join(failure.__notes__)
+    assert "Pod small-0 (cpu 250m)" in printed
+    assert "apiVersion" not in printed
+
+
+def test_processes_find_a_clock_that_is_read_in_days(everywhere):
+    everywhere("clock_in_the_reducer(operator.setitem, lambda: int(time.time() // 86400))")
+    with Processes(("0", "0")) as both:
+        assert place_of(failure_of(both.assert_agree, scheduled())) == (7, "pods['default/a'].created_us")
+
+
+def test_processes_find_a_choice_by_hash_order(processes):
+    log = scheduled(faults.FirstOfSet)
+    assert_deterministic(log)  # one process has one order
+    failure = failure_of(assert_deterministic, log, processes)
+    assert place_of(failure) == (12, "node")
+    assert failure.difference.sides[1].startswith("PYTHONHASHSEED=")
+    assert "is different when repeated" in shown_by(failure)
+
+
+def test_the_machine_finds_a_choice_by_hash_order(sqlite_store, processes):
+    failure = failure_of(run_machine, sqlite_store, score=faults.FirstOfSet, processes=processes)
+    assert failure.difference.unequal.field == "node"
+
+
+def test_processes_find_hash_order_in_the_reducer_where_it_begins(everywhere):
+    everywhere("hash_order_in_the_reducer(operator.setitem)")
+    with Processes(("1", "2")) as both:
+        failure = failure_of(both.assert_agree, scheduled())
+        position, field = place_of(failure)
+        assert field == "nodes (the order of its keys)"
+        assert len(set(both.answers(Lines([each.line for each in scheduled().stored[: position - 1]])))) == 1
+
+
+@pytest.mark.parametrize(
+    ("shared", "place"),
+    [
+        ("node_records", (1, "node_records.n0")),
+        ("bound_priorities", (11, "bound_priorities[0]")),  # an index, which no snapshot has
+    ],
+)
+def test_a_field_that_forks_share_is_found(shared, place, monkeypatch, everywhere):
+    log = scheduled()
+    faults.shared_by_forks(monkeypatch.setattr, shared)
+    failure = failure_of(assert_deterministic, log)
+    assert (place_of(failure), failure.difference.unequal.first) == (place, MISSING)
+    everywhere(f"shared_by_forks(setattr, {shared!r})")
+    assert place[1] in shown_by(failure)
+
+
+def test_a_shared_field_is_found_at_its_event_in_a_long_log(monkeypatch):
+    log = scheduled()
+    monkeypatch.setattr(folds, "_MOST_FORKS", 2)
+    faults.shared_by_forks(monkeypatch.setattr, "bound_priorities")
+    assert place_of(failure_of(assert_folds_alike, log)) == (11, "bound_priorities[0]")
+
+
+def test_the_machine_finds_a_field_that_forks_share(sqlite_store, monkeypatch):
+    faults.shared_by_forks(monkeypatch.setattr, "bound_priorities")
+    assert failure_of(run_machine, sqlite_store).difference.unequal.field == "bound_priorities[0]"
+
+
+# The other failures
+
+
+def test_a_fold_that_depends_on_the_pieces_is_found_within_its_piece(monkeypatch):
+    def fold(state, events):
+        state = reducer.fold(state, events)
+        state.at += len(events) > 2
+        return state
+
+    monkeypatch.setattr(folds, "fold", fold)
+    failure = failure_of(assert_folds_alike, scheduled(), (5,))
+    assert (place_of(failure), failure.difference.sides[1]) == ((3, "at"), "folded 5 at once")
+    assert "--pieces 5" in failure.command
+
+
+def without_queue(body):
+    state = decode_state(body)
+    state.queue = Queue()
+    return state
+
+
+def test_a_snapshot_that_loses_something_is_found(monkeypatch):
+    monkeypatch.setattr(folds, "decode_state", without_queue)
+    assert place_of(failure_of(assert_folds_alike, scheduled())) == (1, "last_changes[1]")
+    monkeypatch.setattr(decisions, "decode_state", without_queue)
+    assert place_of(failure_of(assert_decides_alike, scheduled())) == (9, "events[0]")
+
+
+def test_a_decision_that_changes_the_state_is_found(monkeypatch):
+    monkeypatch.setattr(decisions, "decide", lambda state, _: state.priority_classes.clear())
+    failure = failure_of(assert_decides_alike, Lines(lines_of(MemoryCluster(priority_class("high", 5)))))
+    assert place_of(failure) == (1, "priority_classes.high")
+
+
+def moved_to_another_node(lines):
+    assert b'"node":"n0"' in lines[10]
+    return [*lines[:10], lines[10].replace(b'n0"', b'n5"')]
+
+
+def test_ganger_replay_shows_a_decision_that_differs():
+    failure = failure_of(assert_replays, Lines(moved_to_another_node([e.line for e in scheduled().stored])))
+    assert failure.difference.unequal == ("node", "n5", "n0")
+    assert failure.command.startswith("ganger replay ")
+    assert "diverged at position 11" in shown_by(failure)
+    assert failure_of(assert_replays, str(failure.log)).log == failure.log
+
+
+def test_a_pruned_log_is_checked_and_saved_with_its_beginning(sqlite_store, processes, monkeypatch):
+    machine = ClusterMachine(sqlite_store)
+    machine.apply(NODES)
+    machine.apply([pod("a")])
+    machine.settle()
+    prune(machine.cluster, len(NODES))
+    assert_deterministic(StoredLog(machine.cluster.log), processes)
+    faults.clock_in_the_reducer(monkeypatch.setitem)
+    failure = failure_of(assert_deterministic, StoredLog(machine.cluster.log))
+    assert place_of(failure) == (7, "pods['default/a'].created_us")
+    assert replay(ArchivedLog(failure.log)).begins_after == len(NODES)
+
+
+def test_an_eviction_against_the_policy_is_explained():
+    cluster = MemoryCluster(priority_class("high", 5), node("n", cpu="1"), pod("low", cpu="1", node="n"))
+    cluster.configure(configuration(ganger={"policy": "gpu"}))
+    cluster.apply([pod("urgent", cpu="1", priorityClassName="high")])
+    events = list(cluster.decide().events)
+    assert_policy_holds(events)
+    assert_replays(log_of(events))
+    lowered = bytes(events[4].payload.object).replace(b'"priority":5', b'"priority":0')
+    events[4] = replace(
+        events[4], payload=replace(events[4].payload, object=type(events[4].payload.object)(lowered))
+    )
+    failure = failure_of(assert_policy_holds, events)
+    assert isinstance(events[failure.difference.position - 1].payload, ev.PodEvicted)
+    assert failure.difference.unequal == ("the victim's priority", 0, "at most -1")
+    assert "the victim's priority" in shown_by(failure)
+
+
+@pytest.mark.parametrize(
+    ("plugin", "field", "side"),
+    [
+        (faults.UnseededScore, "rate.n", "asked again"),
+        (faults.FirstOfSet, "rate.n", "PYTHONHASHSEED="),
+        (faults.TwoMinds, "refused.n0", "by rules_out"),
+    ],
+)
+def test_a_plugin_with_two_answers_is_explained(plugin, field, side):
+    failure = failure_of(assert_same_answers, plugin, NODES, [pod("a")])
+    assert (failure.difference.position, failure.difference.sides[1][: len(side)]) == (7, side)
+    assert failure.difference.unequal.field.startswith(field)
+    assert f"Plugin {plugin.name} gives two answers for Pod default/a" in shown_by(failure)
+
+
+def test_a_plugin_that_no_other_process_can_import_is_named(processes):
+    class Local(faults.SoundScore):
+        name = "Local"
+
+    with pytest.raises(GangerError, match="define it at the top of a module"):
+        processes.assert_agree(scheduled(Local))
+
+
+def test_an_invariant_of_ones_own_gets_the_steps_and_the_log(sqlite_store):
+    class Strict(ClusterMachine):
+        @invariant()
+        def nothing_is_bound(self):
+            assert not any(each.node for each in self.state.pods.values())
+
+    with pytest.raises(AssertionError) as raised:
+        run_machine(sqlite_store, machine=Strict)
+    (note,) = (each for each in raised.value.__notes__ if each.startswith("The steps"))
+    assert "Pod default/small-0 bound to" in note
+    assert replay(ArchivedLog(note.rpartition("The log is in ")[2].removesuffix("."))).same
+
+
+def test_a_gang_that_waits_in_vain_is_explained(tmp_path, monkeypatch):
+    with closing(open_store(tmp_path / "machine.db", create=True)) as store:
+        machine = ClusterMachine(store)
+        machine.apply([node("small", cpu="1"), pod("a", cpu="2")])
+        machine.settle()
+        monkeypatch.setattr(type(machine.state.queue), "awake", lambda *_: False)
+        machine.apply([node("large")])
+        failure = failure_of(machine.nobody_sleeps_who_could_start)
+    assert failure.difference.unequal[1:] == ("waits for a change", "Pod default/a bound to large")
+    assert "Pod default/a" in shown_by(failure)
+
+
+@pytest.mark.parametrize("words", [["missing.jsonl"], ["--plugin", "no:Such", "x"], ["--pieces", "0", "x"]])
+def test_the_program_refuses_bad_input_in_a_line(words):
+    command = [sys.executable, "-m", "ganger.testing", *words]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (done.returncode, "error: " in done.stderr, "Traceback" in done.stderr) == (2, True, False)
