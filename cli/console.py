@@ -63,9 +63,9 @@ def note(text: str) -> None:
 
 
 @contextmanager
-def collected_notes() -> Iterator[list[str]]:
-    """A list that gets the notes of this thread in the context."""
-    notes: list[str] = []
+def collected_notes(notes: list[str] | None = None) -> Iterator[list[str]]:
+    """A list that gets the notes of this thread in the context: `notes`, or a new list."""
+    notes = [] if notes is None else notes
     token = _COLLECTED.set(notes)
     try:
         yield notes
@@ -193,8 +193,8 @@ class Bar:
 
 @contextmanager
 def progress(title: str) -> Iterator[Bar]:
-    """A progress bar on standard error; nothing if that is not a terminal."""
-    if not is_terminal(sys.stderr):
+    """A progress bar on standard error; nothing if that is not a terminal, or if notes are collected."""
+    if _COLLECTED.get() is not None or not is_terminal(sys.stderr):
         yield Bar(title, None)
         return
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn

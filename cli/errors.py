@@ -1,5 +1,7 @@
 """Errors of the command line."""
 
+import click
+
 from ganger.domain.errors import GangerError
 
 
@@ -13,3 +15,14 @@ class FromServer(GangerError):
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(f"Error from server ({reason}): {message}")
         self.reason = reason
+
+
+def in_lower_case(error: click.ClickException) -> str:
+    """The message of a usage error, in the form of ganger's own messages."""
+    message = error.format_message()
+    return message[:1].lower() + message[1:].removesuffix(".")
+
+
+def about_file(error: OSError) -> str:
+    """The message of an error of the system, after the name of its file."""
+    return f"{f'{error.filename}: ' if error.filename else ''}{error.strerror or error}"

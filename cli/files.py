@@ -126,7 +126,7 @@ def _with_pods_for_job(document: Document) -> list[Document]:
     return [replace(document, value=each) for each in manifests]
 
 
-def read_configuration(path: str) -> Manifests:
+def read_configuration(path: str | PastedText) -> Manifests:
     """The one document in a file, or on standard input. Raises CannotDo if there are more, or none."""
     documents = list(_documents_in(path, recursive=False))
     if not documents:

@@ -13,7 +13,7 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.errors import FromServer
+from ganger.cli.errors import FromServer, about_file, in_lower_case
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.cli.source.kubectl_flags import is_only_of_plugin, with_kubectl_flags, without_truth_values
 from ganger.domain.errors import GangerError
@@ -193,8 +193,7 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
     except GangerError as error:
         return _fail(f"error: {error}")
     except OSError as error:
-        where = f"{error.filename}: " if error.filename else ""
-        return _fail(f"error: {where}{error.strerror or error}")
+        return _fail(f"error: {about_file(error)}")
     except MemoryError as error:
         error.__traceback__ = None  # its frames keep the memory that is needed to print the line
         return _fail("error: out of memory: the input is too large for this machine, container or ulimit")
@@ -241,8 +240,7 @@ def _escaped(error: UnicodeError) -> tuple[str, int]:
 
 def _usage_message(error: click.ClickException) -> str:
     """The usage error in one line, with the command that prints the help."""
-    message = error.format_message()
-    message = message[:1].lower() + message[1:].removesuffix(".")
+    message = in_lower_case(error)
     context = error.ctx if isinstance(error, click.UsageError) else None
     if (
         context

@@ -7,8 +7,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from ganger.cli.errors import CannotDo
-
-_DATABASE = b"SQLite format 3\0"
+from ganger.store.location import is_database
 
 
 @contextmanager
@@ -25,7 +24,8 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
     if file.exists() and not file.is_file():
         yield file
         return
-    _refuse_database(file)
+    if is_database(file):  # a wrong argument must not destroy a store
+        raise CannotDo(f"{file} is a database: give another file name")
     target = file.resolve()
     part = target.with_name(f".part-{file.name}")  # the ending of the given name decides on compression
     try:
@@ -49,13 +49,6 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
             error.filename = str(file)
         raise
     _sync_folder(target.parent)
-
-
-def _refuse_database(file: Path) -> None:
-    """Raise CannotDo if `file` is an SQLite database, so that a wrong argument cannot destroy a store."""
-    with suppress(FileNotFoundError), file.open("rb") as content:
-        if content.read(len(_DATABASE)) == _DATABASE:
-            raise CannotDo(f"{file} is a database: give another file name")
 
 
 def _locked(part: Path) -> int:

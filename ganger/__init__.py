@@ -1,1 +1,43 @@
-"""Tells you why a gang of Kubernetes Pods did not start, and what would start it."""
+"""Tells you why a gang of Kubernetes Pods did not start, and what would start it.
+
+    with ganger.open("incident.jsonl.zst") as cluster:
+        print(cluster.why("job/train", namespace="lab", at=15).verdict)
+
+Each name is imported when it is first used, since every `ganger` command imports this module.
+"""
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from ganger.cli.library.opened_cluster import OpenedCluster as OpenedCluster
+    from ganger.cli.library.opening import open as open  # noqa: A004 - as in `gzip.open`
+    from ganger.domain.errors import GangerError as GangerError
+    from ganger.queries.past.log_pages import LogPage as LogPage
+    from ganger.queries.report.totals import Report as Report
+    from ganger.queries.story.items import StoryPage as StoryPage
+    from ganger.queries.why.answer.explanation import Explanation as Explanation
+    from ganger.replay.comparing.whatif import WhatIf as WhatIf
+    from ganger.replay.replay import ReplayResult as ReplayResult
+
+_MODULES = {
+    "Explanation": "ganger.queries.why.answer.explanation",
+    "GangerError": "ganger.domain.errors",
+    "LogPage": "ganger.queries.past.log_pages",
+    "OpenedCluster": "ganger.cli.library.opened_cluster",
+    "ReplayResult": "ganger.replay.replay",
+    "Report": "ganger.queries.report.totals",
+    "StoryPage": "ganger.queries.story.items",
+    "WhatIf": "ganger.replay.comparing.whatif",
+    "open": "ganger.cli.library.opening",
+}
+
+if not TYPE_CHECKING:  # else a type checker would accept any name
+
+    def __getattr__(name: str) -> object:
+        if name not in _MODULES:
+            raise AttributeError(f"module 'ganger' has no attribute {name!r}")
+        from importlib import import_module
+
+        return getattr(import_module(_MODULES[name]), name)
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *_MODULES})

@@ -1,5 +1,6 @@
 """The location of a store: the path of an SQLite file, an SQLAlchemy URL, or what libpq accepts."""
 
+import os
 import re
 from pathlib import Path
 from typing import Final
@@ -10,6 +11,8 @@ from sqlalchemy.exc import ArgumentError
 from ganger.domain.kube.locations import shown
 from ganger.store.errors import StoreError
 
+_DATABASE: Final = b"SQLite format 3\0"
+
 _SERVER: Final = re.compile(
     r"postgres(ql)?(\+\w+)?://"
     r"|(?is:\s*(\w+\s*=(.*[\s;])?)?(host|hostaddr|port|dbname|user|password|service|sslmode)\s*=)"
@@ -18,6 +21,22 @@ _SERVER: Final = re.compile(
 
 _NO_PATH: Final = re.compile(r"(?is)://|^\W*postgres(ql)?(\+\w+)?:|^(?![a-z]:\\)[^/]*:.*@|(password|pwd)\s*=")
 """A mistyped location of a server. As the name of a file it could show a password."""
+
+
+def names_store(location: str) -> bool:
+    """Whether `location` is a file of SQLite, or looks like the address of a database."""
+    path = Path(location)
+    if os.path.lexists(path):
+        return is_database(path)
+    return bool(_SERVER.match(location) or _NO_PATH.search(location))
+
+
+def is_database(path: Path) -> bool:
+    """Whether `path` is a file of SQLite."""
+    if not path.is_file():
+        return False
+    with path.open("rb") as content:
+        return content.read(len(_DATABASE)) == _DATABASE
 
 
 def parse_location(location: str) -> URL:

@@ -8,7 +8,8 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import note, out_of_date, print_data, print_text
-from ganger.cli.settings import ObservedCluster, Settings, pass_settings
+from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.asked_kinds import read_for
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
 from ganger.cli.targets import AskedName, split_name
@@ -109,11 +110,8 @@ def command(
         sys.stdout.flush()
 
     if settings.observed is not None:
-        words = _with_full_kind(words, settings.observed)
-        observed, name = settings.observed, split_name(words)
-        if name.namespace and not observed.files:  # it may be the only namespace that the user can read
-            observed = replace(observed, namespace=name.namespace)
-        settings = replace(settings, observed=replace(observed, kind=name.kind or ""))
+        words, observed = read_for(words, settings.observed)
+        settings = replace(settings, observed=observed)
     target = AskedName(words, namespace, options.is_given("namespace"))
     if server is not None and split_name(words).kind is None:
         target = _found_on_server(target, settings, server, at)
@@ -153,19 +151,6 @@ def _found_on_server(target: AskedName, settings: Settings, server: str, at: str
 
     with open_questions(settings, server) as questions, naming(questions, target, at) as found:
         return found
-
-
-def _with_full_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[str, ...]:
-    """A running cluster knows the short names of all its kinds."""
-    kind = split_name(words).kind
-    if kind is None or observed.files:
-        return words
-    from ganger.live.api_server.opening import find_access, is_unknown_word, spelt_out
-
-    if not is_unknown_word(kind):
-        return words
-    access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
-    return (spelt_out(access, kind) + words[0].removeprefix(kind), *words[1:])
 
 
 def _check_wait(settings: Settings, server: str | None, *, has_name: bool, at: str | None) -> None:

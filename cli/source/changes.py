@@ -8,7 +8,8 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.files import Manifests, naming_the_place
 from ganger.cli.named_objects import existing
 from ganger.cli.targets import NamedObject
-from ganger.domain.kube.kinds import KINDS
+from ganger.domain.kube.kinds import KINDS, known_kind
+from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import delete_any
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
 from ganger.replay.comparing.submitted_jobs import apply_any
@@ -31,7 +32,7 @@ class AskedChanges:
     def manifests(self) -> list[dict[str, Any]]:
         """Those to apply. One that names no namespace is in `namespace`."""
         manifests = as_wanted(self.apply or ())
-        for metadata in (each.get("metadata") for each in manifests):
+        for metadata in (each.get("metadata") for each in manifests if not _is_cluster_wide(each)):
             if isinstance(metadata, dict) and not metadata.get("namespace") and self.namespace != "default":
                 metadata["namespace"] = self.namespace
         return manifests
@@ -49,6 +50,12 @@ class AskedChanges:
             with naming_the_place(self.apply):
                 outcomes += apply_any(cluster, self.manifests)
         return outcomes
+
+
+def _is_cluster_wide(manifest: dict[str, Any]) -> bool:
+    declared = declared_for(manifest)
+    kind = known_kind(str(manifest.get("kind"))) if declared is None else declared.kind
+    return kind is not None and not kind.namespaced
 
 
 class Simulation(NamedTuple):

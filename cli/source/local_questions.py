@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from ganger.cli.source.changes import Simulation
     from ganger.queries.overview_items import UnstartedJobs
     from ganger.queries.past.history import Entry
+    from ganger.queries.past.log_pages import LogPage
     from ganger.queries.quota.listing import QuotaListing
     from ganger.queries.report.totals import GroupBy, Report
     from ganger.queries.story.excerpt import Excerpt
@@ -76,6 +77,13 @@ class LocalQuestions:
     def history(self, target: AskedName, period: AskedPeriod) -> "Iterable[Entry]":
         """The oldest first."""
         return self._excerpt(target, period).entries()
+
+    def events(self, target: AskedName, period: AskedPeriod, types: Sequence[str] = ()) -> "LogPage":
+        """The history as the log has it; with `types`, only the events of those."""
+        from ganger.queries.past.log_pages import page_of
+
+        found = self._excerpt(target, period).events()
+        return page_of(each for each in found if not types or each.type in types)
 
     def story(
         self,

@@ -1,16 +1,25 @@
 """The pages of the jobs people have, run: each command ends as its page says."""
 
+import subprocess
+import sys
+from pathlib import Path
+
 import pytest
 
-from support.commands.walkthrough import Told, walk
+from support.commands.walkthrough import Told, python_blocks, walk
 from support.paths import REPO
 
 DOCS = REPO / "docs"
 
 
 @pytest.fixture(scope="module")
-def incidents(tmp_path_factory: pytest.TempPathFactory) -> list[Told]:
-    return walk(DOCS / "incidents.md", tmp_path_factory.mktemp("incidents"), "quickstart")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("incidents")
+
+
+@pytest.fixture(scope="module")
+def incidents(folder: Path) -> list[Told]:
+    return walk(DOCS / "incidents.md", folder, "quickstart")
 
 
 def _unexpected(told: list[Told], noes: set[str]) -> list[tuple[str, int, str]]:
@@ -42,3 +51,12 @@ def test_the_damage_is_located(incidents: list[Told]) -> None:
 def test_an_imported_log_has_the_head_of_the_first(incidents: list[Told]) -> None:
     there, here = [told.output.split()[:2] for told in incidents if told.command.endswith("log head")]
     assert there == here
+
+
+@pytest.mark.usefixtures("incidents")
+def test_the_regression_test_of_the_page_passes(folder: Path) -> None:
+    (example,) = python_blocks(DOCS / "incidents.md")
+    (folder / "test_incident.py").write_text(example)
+    command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "test_incident.py"]
+    done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    assert "1 passed" in done.stdout, done.stdout + done.stderr

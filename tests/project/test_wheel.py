@@ -12,13 +12,12 @@ from pathlib import Path
 
 import pytest
 
+from support.commands.walkthrough import python_blocks
 from support.paths import REPO
 
 FOLDERS = sorted(path.name for path in (REPO / "ganger").iterdir() if re.fullmatch("[a-z]+", path.name))
 """What `ganger/` has a link to."""
-EXAMPLES = re.findall(
-    r"^```python\n(.*?)^```$", (REPO / "docs" / "testing.md").read_text(), re.DOTALL | re.MULTILINE
-)
+EXAMPLES = python_blocks(REPO / "docs" / "testing.md")
 OFFLINE = ["--quiet", "--no-deps", "--no-build-isolation", "--no-index"]
 GIT = {
     "PATH": os.environ["PATH"],
@@ -161,6 +160,15 @@ def _check_answer(python: Path, project: Path) -> None:
 
 def test_the_wheel_answers(installed: Path, project: Path) -> None:
     _check_answer(installed, project)
+
+
+def test_the_python_examples_run_from_the_wheel(installed: Path, project: Path) -> None:
+    shutil.copytree(REPO / "examples/incidents", project / "examples/incidents")
+    (example,) = python_blocks(REPO / "README.md")
+    assert _run(installed, project, "-c", example).split() == re.findall(r"# (\w+)", example)
+    (example,) = python_blocks(REPO / "docs/python.md")
+    first, attempt, *_, last = _run(installed, project, "-c", example).splitlines()
+    assert (first.split()[0], attempt, last) == ("Unschedulable", "33 unschedulable", "True")
 
 
 @pytest.mark.slow

@@ -14,7 +14,7 @@ from pkgutil import resolve_name
 import click
 from prometheus_client.parser import text_string_to_metric_families
 
-PYTHON_PAGES = ("testing.md", "plugins.md")
+PYTHON_PAGES = ("testing.md", "plugins.md", "python.md")
 _IMPORT = re.compile(r"^from ((?:ganger|store)[\w.]*) import (.+)$", re.MULTILINE)
 _MODULE = re.compile(r"`(ganger[._]testing\.\w+)`")
 _CODE = re.compile(r"```python.*?```|`[^`\n]+`", re.DOTALL)
@@ -102,6 +102,7 @@ def python_names(docs: Path) -> dict[str, str | None]:
         names |= {f"{module}:{name}" for name in own if name in words}
     if "ganger.testing" in text:  # the page shows these two without their module
         names |= {f"ganger.replay.replay:{name}" for name in ("ArchivedLog", "StoredLog")}
+    names |= {f"ganger:{name}" for name in re.findall(r"`ganger\.(open|[A-Z]\w+)\b", text)}
     for name in [name for name in names if inspect.isclass(resolve_name(name))]:
         bases = [base for base in resolve_name(name).__mro__ if base.__module__.startswith("ganger")]
         names |= {f"{name}.{member}" for base in bases for member in vars(base) if member in words}

@@ -13,7 +13,7 @@ import pytest
 import yaml
 
 from ganger.cli.agents.size_limit import as_text, fitted
-from ganger.cli.agents.source import LIST_KEPT_S
+from ganger.cli.source.kept_open import LIST_KEPT_S
 from ganger.domain.kube.kinds import NODE
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig

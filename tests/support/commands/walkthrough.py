@@ -47,3 +47,7 @@ def lacking(told: Told, *texts: str) -> list[str]:
     """Those of `texts` that the command did not print, wherever it breaks its lines."""
     output = " ".join(told.output.split())
     return [text for text in texts if text not in output]
+
+
+def python_blocks(page: Path) -> list[str]:
+    return re.findall(r"^```python\n(.*?)^```$", page.read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)

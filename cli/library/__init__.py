@@ -1,0 +1,1 @@
+"""The Python interface: `ganger.open`, over the code of the commands."""

@@ -1,0 +1,77 @@
+"""Turns Python values into what the commands take, and the commands' errors into GangerError."""
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
+from os import PathLike, fspath
+from typing import Any, TypeAlias
+
+import click
+
+from ganger.cli.console import collected_notes, notes_from
+from ganger.cli.errors import CannotDo, about_file, in_lower_case
+from ganger.cli.files import PastedText
+from ganger.cli.moments import MomentText, WindowEdge
+
+StrPath: TypeAlias = str | PathLike[str]
+When: TypeAlias = int | str | datetime | timedelta
+"""A position, a text as for `--at`, a time, or an age."""
+Document: TypeAlias = StrPath | Mapping[str, Any]
+"""A manifest, the path of a file or a folder of manifests, or their text if it has several lines."""
+
+
+@contextmanager
+def quietly() -> Iterator[None]:
+    """Nothing is printed in the context, and what a command would print as its error is a GangerError."""
+    try:
+        with collected_notes(), notes_from("ganger"):
+            yield
+    except click.ClickException as error:
+        raise CannotDo(in_lower_case(error)) from error
+    except OSError as error:
+        raise CannotDo(about_file(error)) from error
+
+
+def moment_text(when: When | None, name: str, *, may_be_future: bool = False) -> str | None:
+    """The argument `name` as a store takes it. A time without a zone is in that of this machine."""
+    if when is None:
+        return None
+    if isinstance(when, datetime):
+        return when.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    if isinstance(when, timedelta):
+        return f"-{abs(when) // timedelta(seconds=1)}s"
+    try:
+        return (WindowEdge if may_be_future else MomentText)().convert(str(when), None, None)
+    except click.BadParameter as error:
+        raise CannotDo(f"{name}: {error.message}") from error
+
+
+def several(names: str | Iterable[str]) -> tuple[str, ...]:
+    """One name is not taken for its letters."""
+    return (names,) if isinstance(names, str) else tuple(names)
+
+
+def documents(given: Document | Iterable[Document], name: str) -> list[str | PastedText]:
+    """What `read_manifests` takes. A manifest is copied, so the caller's object stays as it is."""
+    if isinstance(given, str | PathLike | Mapping):
+        return [_document(given, name)]
+    return [_document(each, f"{name}[{index}]") for index, each in enumerate(given)]
+
+
+def _document(given: Document, name: str) -> str | PastedText:
+    if isinstance(given, str) and "\n" in given:
+        return PastedText(name, given)
+    if isinstance(given, str | PathLike):
+        return fspath(given)
+    try:
+        return PastedText(name, json.dumps(dict(given), default=_as_text))
+    except (TypeError, ValueError) as error:
+        raise CannotDo(f"{name} must be a manifest of plain data, or a path: {error}") from error
+
+
+def _as_text(value: object) -> str:
+    """A reader of YAML makes objects of times."""
+    if not isinstance(value, datetime):
+        raise TypeError(f"it has a value of type {type(value).__name__}")
+    return value.isoformat()

@@ -1,0 +1,197 @@
+"""The questions that a Python program can ask. Each is that of the command with the same name."""
+
+import weakref
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import replace
+from datetime import timedelta
+from typing import Self, get_args
+
+from ganger.cli.errors import CannotDo
+from ganger.cli.files import read_configuration, read_manifests
+from ganger.cli.library.arguments import Document, When, documents, moment_text, quietly, several
+from ganger.cli.settings import Settings
+from ganger.cli.source.asked_kinds import read_for
+from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.source.kept_open import KeptSource
+from ganger.cli.source.local_questions import LocalQuestions
+from ganger.cli.targets import AskedName, AskedPeriod, parse_named
+from ganger.domain.log.events import PAYLOADS
+from ganger.live.api_server.opening import is_unknown_word
+from ganger.queries.past.log_pages import LogPage
+from ganger.queries.report.totals import GroupBy, Report
+from ganger.queries.story.items import StoryPage
+from ganger.queries.times.moments import span_of
+from ganger.queries.why.answer.explanation import LEVELS, Explanation
+from ganger.queries.why.trial.read_edits import declared_for
+from ganger.replay.comparing.deleted_jobs import kind_to_delete
+from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf
+from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
+from ganger.worker.listed_cluster import ListedCluster
+
+
+class OpenedCluster:
+    """What `ganger.open` returns. It is closed by `with`, by `close`, or when it is no longer used.
+
+    A name is `KIND/NAME` or a name alone, as on the command line. A point in time is a position of the log, a
+    `datetime`, an age as a `timedelta`, or a text as for `--at`. Each question raises GangerError.
+    """
+
+    def __init__(self, settings: Settings, namespace: str) -> None:
+        self._settings, self._namespace = settings, namespace
+        self._source = KeptSource(settings)
+        self._source.open()
+        self._finalizer = weakref.finalize(self, self._source.close)
+        self.notes: tuple[str, ...] = tuple(self._source.notes)
+        """What the command would print to standard error for the last question, such as what was not read."""
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the source, and remove its temporary files. The answers stay usable."""
+        self._finalizer()
+
+    def why(
+        self,
+        name: str,
+        *,
+        namespace: str | None = None,
+        at: When | None = None,
+        level: int = 1,
+        deadline: float | None = None,
+    ) -> Explanation:
+        """Why a job, a group or a Pod has not started, and what would start it.
+
+        The search for remedies ends after a number of tries, or after `deadline` seconds.
+        """
+        _check_choice("level", level, LEVELS)
+        with self._asking_about(name, namespace) as (questions, target):
+            deadline = deadline if level else 0.0
+            found, _ = questions.why(target, at=moment_text(at, "at"), level=level, deadline=deadline)
+        return found
+
+    def history(
+        self,
+        name: str,
+        *,
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+        types: str | Iterable[str] = (),
+    ) -> LogPage:
+        """The events of a job or an object, oldest first. `types`, such as `GroupAttempted`, select some."""
+        for each in (types := several(types)):
+            _check_choice("types", each, sorted(PAYLOADS))
+        with self._asking_about(name, namespace) as (questions, target):
+            return questions.events(target, _period(since, until), types)
+
+    def story(
+        self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
+    ) -> StoryPage:
+        """The history in few items: each wait once, with its length and its cause."""
+        with self._asking_about(name, namespace) as (questions, target):
+            return questions.story(target, _period(since, until), newest_first=False, limit=None)
+
+    def report(
+        self,
+        *,
+        by: GroupBy = "namespace",
+        namespace: str | None = None,
+        since: When | None = None,
+        until: When | None = None,
+    ) -> Report:
+        """The GPU-hours and waits of all jobs, or of those in `namespace`. `rows()` has them as a table."""
+        _check_choice("by", by, get_args(GroupBy))
+        with self._asking() as questions:
+            return questions.report(_period(since, until, may_be_future=True), by=by, namespace=namespace)
+
+    def whatif(
+        self,
+        manifests: Document | Iterable[Document] = (),
+        *,
+        namespace: str | None = None,
+        at: When | None = None,
+        delete: str | Iterable[str] = (),
+        add_nodes: Mapping[str, int] | None = None,
+        cordon: str | Iterable[str] = (),
+        drain: str | Iterable[str] = (),
+        configuration: Document | None = None,
+        span: str | timedelta | None = None,
+        deadline: float = DEADLINE_S,
+    ) -> WhatIf:
+        """Which jobs a change affects. It is simulated on a copy, for `span` or until nothing more happens.
+
+        `manifests` are dicts, paths, or YAML text. `add_nodes` has the number of new nodes by the node that
+        they are like. The answer is not `complete` if the simulation takes more than `deadline` seconds.
+        """
+        home, added = namespace or self._namespace, add_nodes or {}
+        with self._asking() as questions:
+            applied, deleted = documents(manifests, "manifests"), several(delete)
+            config = None if configuration is None else documents(configuration, "configuration")[0]
+            changes = AskedChanges(
+                namespace=home,
+                config=None if config is None else read_configuration(config),
+                delete=parse_named(deleted, home, kind_to_delete) if deleted else (),
+                apply=read_manifests(applied, also=declared_for) if applied else None,
+                nodes=node_changes(list(added.values()), list(added), several(cordon), several(drain)),
+            )
+            return questions.whatif(Simulation(changes, moment_text(at, "at"), _span_text(span), deadline))
+
+    def replay(self, *, against_current: bool = False) -> ReplayResult:
+        """Make each decision of the log again. The result is `same`, or has the first `divergence`."""
+        with self._asking() as questions:
+            if isinstance(questions.cluster, ListedCluster):
+                raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
+            log = questions.cluster.log
+            return replay(StoredLog(log), snapshots=snapshots_of(log), against_current=against_current)
+
+    @contextmanager
+    def _asking(self) -> Iterator[LocalQuestions]:
+        if not self._finalizer.alive:
+            raise CannotDo("the cluster is closed: call ganger.open again")
+        with quietly(), self._source.question(self._settings) as (questions, notes):
+            assert isinstance(questions, LocalQuestions), "no server is asked"
+            try:
+                yield questions
+            finally:
+                self.notes = tuple(dict.fromkeys((*notes, *questions.cluster.notes)))
+
+    @contextmanager
+    def _asking_about(self, name: str, namespace: str | None) -> Iterator[tuple[LocalQuestions, AskedName]]:
+        """The source is read again for a custom kind, and a running cluster also for another namespace."""
+        words: tuple[str, ...] = tuple(name.split()) or ("",)
+        if (before := self._settings.observed) is not None:
+            with quietly():
+                place = before.namespace if before.files else namespace or self._namespace
+                words, observed = read_for(words, replace(before, namespace=place))
+            kind = observed.kind if is_unknown_word(observed.kind) else before.kind
+            self._settings = replace(self._settings, observed=replace(observed, kind=kind))
+        with self._asking() as questions:
+            yield questions, AskedName(words, namespace or self._namespace, only=namespace is not None)
+
+
+def _check_choice(name: str, value: object, choices: Iterable[object]) -> None:
+    if value not in (known := list(choices)):
+        raise CannotDo(f"{name}: {value!r} must be one of {', '.join(map(str, known))}")
+
+
+def _period(since: When | None, until: When | None, *, may_be_future: bool = False) -> AskedPeriod:
+    return AskedPeriod(
+        moment_text(since, "since", may_be_future=may_be_future),
+        moment_text(until, "until", may_be_future=may_be_future),
+    )
+
+
+def _span_text(span: str | timedelta | None) -> str | None:
+    if span is None:
+        return None
+    text = f"{span // timedelta(seconds=1)}s" if isinstance(span, timedelta) else span
+    try:
+        span_of(text)
+    except ValueError as error:
+        raise CannotDo(f"span: {text!r} {error}") from error
+    return text

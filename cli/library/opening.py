@@ -1,0 +1,63 @@
+"""`ganger.open`: tells which kind of source is meant, and opens it."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from os import PathLike, fspath
+from pathlib import Path
+
+from ganger.cli.errors import CannotDo
+from ganger.cli.library.arguments import StrPath, quietly
+from ganger.cli.library.opened_cluster import OpenedCluster
+from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
+from ganger.domain.nodes.plugins.installed import load_with
+from ganger.store.location import names_store
+from ganger.worker.load_plugins import plugin_in_packages
+
+
+def open(  # noqa: A001 - as in `gzip.open`
+    source: StrPath | Sequence[StrPath] | None = None,
+    *,
+    cluster: str | None = None,
+    context: str | None = None,
+    kubeconfig: StrPath | None = None,
+    namespace: str | None = None,
+) -> OpenedCluster:
+    """Open a cluster for questions. Nothing is written to it, and nothing is printed.
+
+    `source` is what `ganger why -f` takes, such as an exported log or a saved cluster, or a list of saved
+    files. It can also be the path or the URL of a store, in which `cluster` names one. Without a `source`,
+    `context` and `kubeconfig` name a running cluster, as for kubectl. Names are looked for in `namespace`
+    first. Raises GangerError, with the message of the command.
+    """
+    load_with(plugin_in_packages)
+    with quietly():
+        settings = _settings(source, cluster, context, kubeconfig)
+        if (observed := settings.observed) is None:
+            return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
+        if not observed.files:
+            from ganger.live.api_server.opening import find_access
+
+            namespace = namespace or find_access(observed.context, observed.kubeconfig).namespace
+        settings = replace(settings, observed=replace(observed, namespace=namespace))
+        return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
+
+
+def _settings(
+    source: StrPath | Sequence[StrPath] | None,
+    cluster: str | None,
+    context: str | None,
+    kubeconfig: StrPath | None,
+) -> Settings:
+    places = [fspath(each) for each in ([source] if isinstance(source, str | PathLike) else source or ())]
+    if bool(places) == (context is not None or kubeconfig is not None):
+        raise CannotDo("give either a file or a store, or context= or kubeconfig= for a running cluster")
+    if "" in places:
+        raise CannotDo("source: the path is empty")
+    if len(places) == 1 and names_store(places[0]):
+        return Settings(places[0], DEFAULT_CLUSTER if cluster is None else cluster)
+    if cluster is not None:
+        raise CannotDo(f"cluster={cluster!r} names a cluster in a store, and the source is no store")
+    observed = ObservedCluster(
+        tuple(map(Path, places)), context, None if kubeconfig is None else Path(kubeconfig)
+    )
+    return Settings(DEFAULT_STORE, DEFAULT_CLUSTER, observed)

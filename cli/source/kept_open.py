@@ -1,0 +1,68 @@
+"""A source that stays open between questions, as for an agent or a Python program."""
+
+import gc
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from threading import Lock
+from typing import Final
+
+from ganger.cli.console import collected_notes
+from ganger.cli.settings import Settings
+from ganger.cli.source.choose import Questions, open_questions
+from ganger.cli.source.local_questions import LocalQuestions
+
+LIST_KEPT_S: Final = 10
+"""Several questions come in a row. Each would list the whole cluster."""
+
+
+class KeptSource:
+    """A store, a server, files or a running cluster. `notes` say what was read of it, and what was not.
+
+    It is opened by `open`, or by the first question. Both raise as `open_questions`.
+    """
+
+    def __init__(
+        self, settings: Settings, server: str | None = None, steady_s: Callable[[], float] = time.monotonic
+    ) -> None:
+        self.notes: list[str] = []
+        self._settings, self._server, self._steady_s = settings, server, steady_s
+        observed = settings.observed if server is None else None
+        self.is_running = observed is not None and not observed.files
+        self.is_store = observed is None and server is None
+        self._lock, self._opened = Lock(), ExitStack()
+        self._questions: Questions | None = None
+        self._began_s = self._read_s = 0.0
+
+    @property
+    def age_s(self) -> float:
+        """The time since it began to be read."""
+        return self._steady_s() - self._began_s
+
+    @contextmanager
+    def question(self, settings: Settings | None = None) -> Iterator[tuple[Questions, list[str]]]:
+        """The context of one question, and its notes. Questions take turns. New `settings` reopen it."""
+        with self._lock:
+            is_old = self.is_running and self._steady_s() - self._read_s >= LIST_KEPT_S
+            if is_old or settings not in (None, self._settings):
+                self.close()
+                self._settings = settings or self._settings
+            questions = self._questions or self.open()
+            if self.is_store and isinstance(questions, LocalQuestions):
+                questions.cluster.refresh()
+            with collected_notes() as notes:
+                notes += self.notes
+                yield questions, notes
+
+    def open(self) -> Questions:
+        began_s = self._steady_s()
+        with collected_notes() as notes:
+            self._questions = self._opened.enter_context(open_questions(self._settings, self._server))
+        self.notes, self._began_s, self._read_s = notes, began_s, self._steady_s()
+        return self._questions
+
+    def close(self) -> None:
+        self._questions = None
+        with collected_notes(self.notes):
+            self._opened.close()
+        gc.unfreeze()  # a large cluster was frozen when it was read, and would never be freed

@@ -1,0 +1,216 @@
+"""`ganger.open` gives the answers and the errors of the command, and prints and creates nothing."""
+
+import gc
+import json
+import subprocess
+import sys
+import tempfile
+from copy import deepcopy
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import httpx2
+import msgspec
+import pytest
+import yaml
+
+import ganger as library
+from ganger.cli import console
+from ganger.domain.log.events import GroupAttempted
+from ganger.testing.manifests import configuration, node
+from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
+from support.commands.serving import serving
+from support.paths import REPO
+
+INCIDENT = REPO / "examples/incidents/too-few-gpus.jsonl"
+SAVED = REPO / "examples/clusters/kueue.json"
+GANG, NEW_NODE = "podgroup/llama-pretrain", node("new", cpu="200", memory="2Ti", gpu=16)
+
+
+def as_json(answer):
+    return json.loads(msgspec.json.encode(answer))
+
+
+@pytest.fixture
+def incident():
+    with library.open(str(INCIDENT)) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize(
+    ("ask", "words"),
+    [
+        (lambda c: c.why(GANG, namespace="research", at=33), f"why {GANG} -n research --at 33 -f"),
+        (lambda c: c.why("llama", level=2), "why llama --level 2 -f"),
+        (lambda c: c.story(GANG, since=31), f"history {GANG} --story --since 31 -f"),
+        (lambda c: c.report(by="job", until=35), "report --by job --until 35 -f"),
+        (
+            lambda c: c.whatif(add_nodes={"a100-1": 2}, cordon="a100-2", at=33, span=timedelta(minutes=9)),
+            "whatif --add-nodes 2 --like a100-1 --cordon a100-2 --at 33 --for 9m --from",
+        ),
+        (
+            lambda c: c.whatif(delete="pod/notebook-mei", namespace="research"),
+            "whatif --delete pod/notebook-mei -n research --from",
+        ),
+        (lambda c: c.replay(), "replay"),
+    ],
+)
+def test_an_answer_is_that_of_the_command(ganger, incident, ask, words):
+    assert as_json(ask(incident)) == json.loads(ganger(*words.split(), str(INCIDENT), "-o", "json").out)
+
+
+def test_a_history_is_that_of_the_http_api_with_typed_payloads(incident, ganger, folder):
+    assert ganger("log", "import", str(INCIDENT)).code == 0
+    with serving(folder, "--read-only") as server:
+        served = httpx2.get(
+            f"{server.url}/ganger/v1/namespaces/research/podgroups/llama-pretrain/history"
+        ).json()
+    page = incident.history(GANG)
+    assert [(e["hash"], e["event"]["type"]) for e in served["items"]] == [
+        (each.hash, each.event.type) for each in page.items
+    ]
+    assert as_json(page)["items"][0] == served["items"][0]
+    first, *_ = incident.history(GANG, types="GroupAttempted").items
+    assert isinstance(first.event.payload, GroupAttempted)
+    assert (first.event.position, first.event.payload.outcome) == (33, "unschedulable")
+
+
+@pytest.mark.parametrize("by", ["job", "namespace"])
+def test_the_rows_of_a_report_have_the_columns_of_its_csv(ganger, incident, by):
+    header, *lines = ganger("report", "--by", by, "-f", INCIDENT, "-o", "csv").out.splitlines()
+    rows = incident.report(by=by).rows()
+    assert [(list(row), row["name"]) for row in rows] == [(header.split(","), e.split(",")[0]) for e in lines]
+    assert isinstance(rows[0]["gpu_hours"], float)
+
+
+def test_manifests_are_dicts_text_or_paths_and_stay_unchanged(incident, tmp_path):
+    (file := tmp_path / "node.yaml").write_text(yaml.safe_dump(NEW_NODE))
+    given = deepcopy(NEW_NODE)
+    for manifests in (given, [given], file, str(file), file.read_text(), iter([file])):
+        assert incident.whatif(manifests, namespace="research").changes == ("Node/new created",)
+    assert given == NEW_NODE
+    assert incident.whatif(configuration=configuration(ganger={"policy": "gpu"})).changes
+
+
+def test_a_point_in_time_has_several_types(incident):
+    end = incident.history(GANG).items[-1].event
+    moment = datetime.fromtimestamp(end.at / 10**6, UTC)
+    assert incident.why(GANG, at=moment) == incident.why(GANG, at=moment.isoformat())
+    assert incident.why(GANG, at=timedelta(minutes=1)) == incident.why(GANG, at="-1m")
+
+
+def test_a_saved_cluster_answers_and_has_nothing_to_replay(ganger):
+    cluster = library.open([SAVED])
+    waiting = json.loads(ganger("why", "-A", "-f", SAVED, "-o", "json").out)["items"][0]["job"]
+    name = f"{waiting['kind']}/{waiting['namespace']}/{waiting['name']}"
+    done = ganger("why", name, "-f", SAVED, "-o", "json")
+    assert as_json(cluster.why(name)) == json.loads(done.out)
+    assert list(cluster.notes) == done.err.splitlines()
+    with pytest.raises(library.GangerError, match="has no decisions to replay"):
+        cluster.replay()
+
+
+def test_a_file_is_read_again_for_a_custom_kind(tmp_path):
+    metadata = {"name": "s", "namespace": "lab", "uid": "1"}
+    sweep = {"apiVersion": "example.com/v1", "kind": "Sweep", "metadata": metadata, "spec": {}}
+    (file := tmp_path / "saved.json").write_text(json.dumps({"kind": "List", "items": [NEW_NODE, sweep]}))
+    with library.open(file) as cluster:
+        assert cluster.why("sweep/s").findings[0].code == "controller.noStatus"
+
+
+def test_a_running_cluster_is_listed_once_for_several_questions(ganger, folder):
+    with small_cluster(ScriptedApiServer()).running() as server:
+        file = write_kubeconfig(folder, server.url)
+        expected = json.loads(ganger("report", "--by", "job", "-o", "json", "--kubeconfig", str(file)).out)
+        cluster = library.open(kubeconfig=file)
+    first = cluster.report(by="job").groups[0]
+    assert first.name == expected["groups"][0]["name"]
+    assert cluster.why(f"{first.kind}/{first.name}").object.name == first.name
+
+
+def test_a_store_is_followed_and_not_changed(ganger, tmp_path):
+    store = tmp_path / "lab.db"
+    ganger("--store", store, "--cluster", "lab", "apply", "-f", REPO / "examples/quickstart/train.yaml")
+    before = store.read_bytes()
+    with library.open(store, cluster="lab") as cluster:
+        assert cluster.why("train").verdict == "Pending"
+        assert (cluster.report().total.jobs, cluster.whatif(NEW_NODE).same) == (1, False)
+        assert store.read_bytes() == before
+        ganger("--store", store, "--cluster", "lab", "run", "--until-settled", "--virtual-time")
+        assert cluster.why("train").verdict == "Unschedulable"
+    with pytest.raises(library.GangerError, match=r"cluster 'default' does not exist in .*; it has: lab"):
+        library.open(f"sqlite:///{store}")
+
+
+def damaged(folder):
+    (file := folder / "damaged.jsonl").write_text(INCIDENT.read_text().replace("a100-2", "a100-9"))
+    return file
+
+
+@pytest.mark.parametrize(
+    ("file", "name", "at"),
+    [
+        (lambda folder: folder / "missing.db", GANG, None),
+        (damaged, GANG, None),
+        (lambda _: INCIDENT, "job/nothing", None),
+        (lambda _: INCIDENT, GANG, 999),
+    ],
+)
+def test_an_error_has_the_message_of_the_command(ganger, tmp_path, file, name, at):
+    done = ganger("why", name, "-f", file(tmp_path), *(("--at", str(at)) if at else ()))
+    with pytest.raises(library.GangerError) as raised:
+        library.open(file(tmp_path)).why(name, at=at)
+    assert f"error: {raised.value}" == done.err.splitlines()[-1]
+    assert not (tmp_path / "missing.db").exists()
+
+
+@pytest.mark.parametrize(
+    ("ask", "message"),
+    [
+        (lambda c: c.why(""), "give one object"),
+        (lambda c: c.why(GANG, at="soon"), "at: 'soon' must be a position"),
+        (lambda c: c.why(GANG, level=7), "level: 7 must be one of 0, 1, 2, 3"),
+        (lambda c: c.history(GANG, types=["Bound"]), "types: 'Bound' must be one of"),
+        (lambda c: c.report(by="team"), "by: 'team' must be one of namespace"),
+        (lambda c: c.whatif("missing.yaml"), "missing.yaml does not exist"),
+        (lambda c: c.whatif([NEW_NODE, {"kind": {1}}]), r"manifests\[1\] must be a manifest of plain data"),
+        (lambda c: c.whatif(NEW_NODE, span="long"), "span: 'long' must be a duration"),
+        (lambda _: library.open(), "give either a file or a store, or context="),
+        (lambda _: library.open(INCIDENT, context="prod"), "give either a file or a store, or context="),
+        (lambda _: library.open(INCIDENT, cluster="prod"), "the source is no store"),
+        (lambda _: library.open(kubeconfig="missing.conf"), "missing.conf"),
+        (lambda c: (c.close(), c.replay()), "the cluster is closed"),
+    ],
+)
+def test_a_wrong_value_is_named(incident, ask, message):
+    with pytest.raises(library.GangerError, match=message):
+        ask(incident)
+
+
+def test_nothing_is_printed_on_a_terminal_and_nothing_is_left_without_with(monkeypatch, capfd, tmp_path):
+    monkeypatch.setattr(console, "is_terminal", lambda _: True)
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    cluster = library.open(INCIDENT)
+    answer = cluster.why("llama")
+    assert "llama is podgroup/research/llama-pretrain" in cluster.notes
+    assert list(tmp_path.iterdir())
+    del cluster
+    gc.collect()
+    assert (list(tmp_path.iterdir()), tuple(capfd.readouterr()), answer.placed) == ([], ("", ""), False)
+
+
+@pytest.mark.processes
+def test_the_import_of_ganger_imports_nothing_else():
+    program = "import sys; known = set(sys.modules); import ganger; print(*set(sys.modules) - known)"
+    done = subprocess.run([sys.executable, "-S", "-c", program], cwd=REPO, capture_output=True, check=True)
+    assert done.stdout.split() == [b"ganger"]
+
+
+def test_each_name_is_importable_typed_and_promised():
+    promised = (REPO / "docs/stability.md").read_text().partition("| `ganger` |")[2].partition("\n")[0]
+    typed = Path(library.__file__).read_text()
+    for name in library._MODULES:
+        assert getattr(library, name).__name__ == name
+        assert f"`{name}`" in promised
+        assert f"from {library._MODULES[name]} import {name} as {name}" in typed
+    assert not hasattr(library, "anything")
