@@ -9,6 +9,7 @@ from copy import deepcopy
 
 import pytest
 
+from ganger.testing.manifests import pod
 from support.api_servers.real_api_server import ASSETS, needs_assets, real_api_server, wait_until
 from support.commands.cli_world import Ganger
 from support.questions.asking import REPORTS
@@ -34,6 +35,7 @@ PATHS = {
     "PyTorchJob": "/apis/kubeflow.org/v1/namespaces/{}/pytorchjobs",
 }
 """In the order of creation. A Job adopts its Pods, so they are on the nodes of the report."""
+HOSTNAME = "kubernetes.io/hostname"
 ANY_FIELDS = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
 PYTORCH_JOBS = {
     "metadata": {"name": "pytorchjobs.kubeflow.org"},
@@ -109,11 +111,14 @@ def rebuilt(server, objects, namespace):
     wait_until(lambda: client.get(f"{path}/serviceaccounts/default").is_success, "there is a ServiceAccount")
     for kind, path in paths.items():
         some = [each for each in objects if each["kind"] == kind]
-        for each in sorted(some, key=lambda each: "nodeName" not in each.get("spec", {})):
+        bound = [each for each in some if "nodeName" in each.get("spec", {})]
+        for each in bound + [each for each in some if each not in bound]:
             if (name := each["metadata"]["name"]).startswith("system-"):
                 continue
             server.post(path, as_new(each))
-            if kind == "Node":  # without the taint not-ready
+            if each in bound[-1:]:
+                wait_until_the_scheduler_counts(server, namespace, name)
+            elif kind == "Node":  # without the taint not-ready
                 merge(client, f"{path}/{name}", {"spec": {"taints": each["spec"].get("taints")}})
             elif kind == "ResourceQuota":
                 wait_until(lambda at=f"{path}/{name}": client.get(at).json()["status"], "the quota counts")
@@ -123,6 +128,21 @@ def rebuilt(server, objects, namespace):
         for path in reversed(paths.values()):
             client.delete(path, params={"propagationPolicy": "Background"})
         wait_until(lambda: not items(server, paths["Pod"]), "the Pods are gone")
+
+
+def wait_until_the_scheduler_counts(server, namespace, name):
+    """kube-scheduler 1.34 handles bound and pending Pods in two goroutines, so a pending Pod can overtake.
+
+    A Pod that needs the bound Pod `name` beside it gets a node only once the scheduler counts that Pod.
+    """
+    labels = {"counted": name}
+    merge(server.client, f"{PATHS['Pod'].format(namespace)}/{name}", {"metadata": {"labels": labels}})
+    term = {"labelSelector": {"matchLabels": labels}, "namespaces": [namespace], "topologyKey": HOSTNAME}
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    path = PATHS["Pod"].format("default")
+    server.post(path, pod("probe", affinity=affinity, tolerations=[{"operator": "Exists"}]))
+    wait_until(lambda: "nodeName" in server.client.get(f"{path}/probe").json()["spec"], "the probe is bound")
+    server.client.delete(f"{path}/probe", params={"gracePeriodSeconds": 0}).raise_for_status()
 
 
 def as_new(saved):
@@ -154,10 +174,10 @@ def pods_of(server, job):
     path = PATHS["Pod"].format(job["namespace"])
     pods = [each for each in items(server, path) if each["metadata"]["name"].startswith(f"{job['name']}-")]
     if job["kind"] != "Job" and len(pods) < job["wanted"]:
-        pod = as_new({**pods[-1], "apiVersion": "v1", "kind": "Pod"})
-        pod["metadata"]["name"] = f"{job['name']}-more-{len(pods)}"
-        pod["spec"].pop("nodeName", None)
-        reply = server.client.post(path, json=pod)
+        more = as_new({**pods[-1], "apiVersion": "v1", "kind": "Pod"})
+        more["metadata"]["name"] = f"{job['name']}-more-{len(pods)}"
+        more["spec"].pop("nodeName", None)
+        reply = server.client.post(path, json=more)
         assert reply.is_success or "exceeded quota" in reply.text, reply.text
         pods += [reply.json()] if reply.is_success else []
     return pods

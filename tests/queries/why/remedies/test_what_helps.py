@@ -363,12 +363,7 @@ CASES = [
     pytest.param(
         then([node("n1", gpu=8, taints=[TAINT, {"key": "slow", "effect": "NoSchedule"}]), pod("a", gpu=8)]),
         "Pod/default/a",
-        [
-            (
-                "add a toleration for dedicated=gpu:NoSchedule to Pod a, "
-                "and add a toleration for slow:NoSchedule to Pod a"
-            )
-        ],
+        ["add tolerations for dedicated=gpu:NoSchedule, slow:NoSchedule to Pod a"],
         id="two taints of one node",
     ),
     pytest.param(
