@@ -111,7 +111,10 @@ def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
         raise _Broken(what, "the victim's priority", own, f"at most {most}")
     if evicted.released:
         assert policy is not None
-        since, after = state.vacancies[state.entity_name(victim)].short_us, policy.release_short_gang_after_us
+        since, after = (
+            state.gpu.vacancies[state.entity_name(victim)].short_us,
+            policy.release_short_gang_after_us,
+        )
         if since is None or after is None:
             raise _Broken(f"{victim.key} is released, but its gang may stay", "released", True, False)
         if evicted.at < since + after:
@@ -126,7 +129,7 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
     One that holds nodes starts once the others have ended.
     """
     kind, _, key = held.entity.partition("/")
-    if held.entity in state.lost_replicas:
+    if held.entity in state.gpu.lost_replicas:
         bound = [pod for pod in state.pods.values() if pod.service == held.entity and pod.node]
         count = sum(not (pod.deletion or pod.terminal) for pod in bound)
         if count >= (wanted := pods_wanted(state.read_objects, held.entity) or 0):

@@ -44,7 +44,7 @@ class Goal(NamedTuple):
 def _runs(state: State, tree: Tree) -> bool:
     """A leader is bound only with room for its followers, which no copy of the cluster makes."""
     if tree.group.kind == POD_GROUP:
-        lacks = state.vacancies.get(tree.group.subject)
+        lacks = state.gpu.vacancies.get(tree.group.subject)
         followers = 0 if lacks is None else sum(each.node is None for each in lacks.expected)
         return _bound_count(state, tree.group) + followers >= tree.group.min_count
     return sum(_runs(state, child) for child in tree.children) >= tree.group.min_count

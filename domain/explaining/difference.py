@@ -123,7 +123,7 @@ Told = Callable[[State, Any], Facets]
 def _object_change(subject: str, before: Side, after: Side, told: Told) -> ObjectChange | None:
     """The change of one object; None if there is none."""
     (then, old), (now, new) = before, after
-    if isinstance(old, Pod) and old == new and then.holds.get(subject) == now.holds.get(subject):
+    if isinstance(old, Pod) and old == new and then.gpu.holds.get(subject) == now.gpu.holds.get(subject):
         return None
     fields = _changes({} if old is None else told(then, old), {} if new is None else told(now, new))
     if old is None or new is None:
@@ -187,7 +187,7 @@ def _group_facets(state: State, group: Group) -> Facets:
 
 
 def _held_nodes(state: State, subject: str) -> str | None:
-    held = state.holds.get(subject)
+    held = state.gpu.holds.get(subject)
     return None if held is None else ", ".join(compressed(sorted({each.node for each in held.room})))
 
 

@@ -98,7 +98,7 @@ def _because(state: State, first: Entity, second: Entity, holders: Container[str
     if first.is_short != second.is_short:
         return "has members on nodes, but fewer than its minimum"
     if namespaces_compete(state) and first.namespace != second.namespace:
-        used, own = (state.gpus_in_use.get(each.namespace, 0) for each in (first, second))
+        used, own = (state.gpu.in_use.get(each.namespace, 0) for each in (first, second))
         if used != own:
             return f"its namespace uses {so_many(used, 'GPU')}, this namespace uses {own}"
         return "its namespace uses as many GPUs, and the next job there is older"

@@ -16,7 +16,7 @@ from ganger.domain.state.state import State
 def asks_of(state: State, entity: Entity, *, is_refused: bool = True) -> Asks:
     """What `entity` asks for, without its Pods that are being deleted."""
     shapes = [pod.spec.shape for pod in state.pending_of(entity) if pod.deletion is None]
-    demand = demand_of(state, entity) if state.policy is not None and is_refused else None
+    demand = demand_of(state, entity) if state.queue.by_demand and is_refused else None
     return Asks(tuple(dict.fromkeys(shapes)), len(shapes), _chosen_keys(state, entity), demand)
 
 

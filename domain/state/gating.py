@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.messages import skipped
+from ganger.domain.state.gpu.minimum import leaders_are_enough
 from ganger.domain.state.group_forest import Chain
 from ganger.domain.state.incomplete_tree import flaw_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
@@ -59,20 +60,6 @@ def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
     # 6. A Pod waits for a claim.
     gates = _claim_gates(state)
     return next((gates[key] for key in waiting.pending if key in gates), None) if gates else None
-
-
-def leaders_are_enough(state: State, root: Group) -> bool:
-    """Whether `root` lacks its minimum, but reaches it with the followers of its pending leaders.
-
-    Followers are created only once their leader has a node. So the policy `gpu` tries such a gang anyway.
-    """
-    if not root.followers or state.policy is None:
-        return False
-    members = state.members_of(root.key)
-    expected = sum(
-        each.count for each in root.followers if f"{root.namespace}/{each.leader}" in members.pending
-    )
-    return members.created < root.min_count <= members.created + expected
 
 
 def refused_topology(state: State, root: Group) -> str:

@@ -22,9 +22,8 @@ rule. It reads no clock: `at` is the time of the event. An event that cannot hav
 a State in which `fold` has raised must not be used any more.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from sys import intern
-from typing import Any, TypeAlias
 
 import msgspec
 from msgspec import UNSET
@@ -42,7 +41,7 @@ from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.claims.claim_changes import changed_by
 from ganger.domain.state.conditions import SCHEDULER_ERROR
-from ganger.domain.state.holds import drop_ended_holds, record_hold
+from ganger.domain.state.gpu import fold as gpu
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
 from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
 from ganger.domain.state.objects import (
@@ -91,7 +90,6 @@ from ganger.domain.state.stored_manifests import (
     service_in,
 )
 from ganger.domain.state.unconfirmed import keep_choice
-from ganger.domain.state.vacancies import note_all_vacancies, reduce_noting_vacancies
 
 
 def apply(state: State, event: ev.Event) -> State:
@@ -111,16 +109,14 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
         if reduce is None:
             raise CorruptLog(f"unknown event type {type(payload).__name__!r}", position=event.position)
         try:
-            if state.policy is None:
+            if state.gpu.policy is None:
                 reduce(state, payload, event.position, at)
             else:
-                reduce_noting_vacancies(reduce, state, payload, event.position, at)
+                gpu.reduce_under_policy(reduce, state, payload, event.position, at)
         except CorruptLog as error:
             if error.position is None:
                 raise CorruptLog(str(error), position=event.position) from error
             raise
-        if state.holds:
-            drop_ended_holds(state.holds, state.queue)
         state.position = event.position
         state.at = at
     return state
@@ -309,7 +305,8 @@ def _is_status_report(updated: ev.PodUpdated, pod: Pod) -> bool:
 def _pod_observed(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
     """Set the status of a Pod on a node, which is the most frequent change. Only its end changes more."""
     if status.start_time is not None:
-        state.note_start(pod, moment(status.start_time, at))
+        pod.started_us = moment(status.start_time, at)
+        state.gpu.note_change(str(pod.node))
     phase = intern(status.phase)
     if phase not in TERMINAL_PHASES:
         pod.phase = phase
@@ -729,11 +726,10 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
         state.add_pod(pod)
         _mark_absence(state, node, position, at)
     state.recount_gpus()
-    state.recount_gpus_in_use()
     # 4. Fill the queue again.
     for pod in pods:
         update_entity(state, pod, position, at)
-    note_all_vacancies(state, at)
+    gpu.begin_anew(state, at)
 
 
 def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
@@ -773,7 +769,7 @@ def _configured(state: State, config: ev.SchedulerConfigured, position: int, at:
         if entity.wakes_on is not ChangeKind.OWN:
             entity.woken = position  # with `byClock`, these were in no index that waits for changes
         state.queue.put(entity)
-    note_all_vacancies(state, at)
+    gpu.begin_anew(state, at)
 
 
 def _other_added(state: State, added: ev.Added, position: int, at: int) -> None:
@@ -899,8 +895,7 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
         update_entity(state, pod, position, at)
 
 
-_Reducer: TypeAlias = Callable[[State, Any, int, int], None]
-REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
+REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
     ev.NodeAdded: _node_added,
     ev.NodeUpdated: _node_updated,
     ev.NodeDeleted: _node_deleted,
@@ -946,7 +941,7 @@ REDUCERS: Mapping[type[ev.Fact], _Reducer] = {
     ev.DevicesDeallocated: _claim_decided,
     ev.PodNominated: _pod_nominated,
     ev.PodEvicted: _pod_evicted,
-    ev.NodesHeld: lambda state, held, _, at: record_hold(state.holds, state.queue, held, at),
+    ev.NodesHeld: gpu.nodes_held,
     ev.ClusterObserved: _cluster_observed,
     ev.PodPlaced: _pod_placed,
     ev.Advised: _advised,

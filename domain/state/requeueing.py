@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.policy import OLDEST
 from ganger.domain.log import events as ev
 from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.state import queueing_hints as hints
@@ -11,6 +10,7 @@ from ganger.domain.state.asks import asks_of
 from ganger.domain.state.backoff import backoff_us, due_after
 from ganger.domain.state.conditions import write_conditions
 from ganger.domain.state.gating import gate_of_group, gate_of_pod
+from ganger.domain.state.gpu.waits import date_back, set_gate_and_order
 from ganger.domain.state.objects import (
     TERMINAL_PHASES,
     Pod,
@@ -18,9 +18,8 @@ from ganger.domain.state.objects import (
     SchedulingSpec,
     Waiting,
 )
-from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome, QueueGate
+from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State
-from ganger.domain.state.waits import date_back
 
 
 def node_used_by(state: State, pod: Pod) -> str | None:
@@ -100,18 +99,9 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.priority = pod.spec.priority
     entity.arrival = pod.arrival
     entity.changed = position
-    _set_gate_and_order(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
+    set_gate_and_order(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
     date_back(state, entity, None, pod)
     state.queue.put(entity)
-
-
-def _set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpus: int, at: int) -> None:
-    """Set the gate of `entity`, and the fields by which the policy `gpu` orders it: its GPUs and its wait."""
-    policy = state.policy
-    if policy is not None and entity.gate is not None and gate is None:
-        entity.timestamp = at  # its wait counts from the removal of its last gate
-    entity.gate = gate
-    entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
 
 
 def update_group_entity(state: State, name: str, waiting: Waiting, position: int, at: int) -> None:
@@ -131,9 +121,9 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
         entity.priority = root.priority
     entity.arrival = oldest.arrival
     entity.changed = position
-    _set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
+    set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
     date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
-    favours_short_gangs = bool(state.schedules) or state.policy is not None
+    favours_short_gangs = bool(state.schedules) or state.queue.by_demand
     entity.is_short = favours_short_gangs and root is not None and state.is_short(root)
     # 3. Track since when its tree has had no root.
     if root is not None and root.parent is None:

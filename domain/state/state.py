@@ -32,8 +32,9 @@ from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.claims.gpu_claims import GpuClaims
+from ganger.domain.state.gpu.part import GpuPart
+from ganger.domain.state.gpu.residents import Residents
 from ganger.domain.state.group_forest import Chain, Forest, Tree
-from ganger.domain.state.holds import Holds
 from ganger.domain.state.objects import (
     COMPOSITE,
     POD_GROUP,
@@ -49,8 +50,6 @@ from ganger.domain.state.objects import (
     RarePodFields,
     SchedulingSpec,
     StoredObject,
-    Vacancies,
-    Vacancy,
     Waiting,
     copies,
     with_one,
@@ -58,7 +57,6 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Entity, Lane, Queue
 from ganger.domain.state.read_objects import ReadObjects
-from ganger.domain.state.residents import Residents
 from ganger.domain.state.snapshots.columns import PodColumns, combinations, grouped_by
 from ganger.domain.state.stored_manifests import Specs
 from ganger.domain.volumes.objects import VolumeObjects
@@ -80,8 +78,7 @@ class State:
         self.position = 0
         self.at = 0
         self.config = SchedulerConfigured()
-        self.policy: GpuPolicy | None = None
-        """The settings of the policy `gpu`, or None if that policy does not decide here."""
+        self.gpu = GpuPart()
         self.observed: ClusterObserved | None = None
         """The real cluster that the log follows; None for a simulated cluster."""
         self.listed: set[tuple[str, str]] = set()
@@ -105,8 +102,6 @@ class State:
         """PodGroups that are being deleted."""
         self.bound_priorities: dict[int, int] = {}
         """How many Pods on nodes have each priority."""
-        self.gpus_in_use: dict[str, int] = {}
-        """Under the policy `gpu`, the GPUs of the Pods on nodes, by namespace."""
         self.nominated: dict[str, None] = {}
         """Pending Pods that are nominated to a node."""
         self.evicted: dict[str, None] = {}
@@ -121,15 +116,6 @@ class State:
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
         """The keys of the Pods whose records no fork shares; None if no record is shared."""
-        self.vacancies: dict[str, Vacancies] = {}
-        """What running gangs lack under the policy `gpu`, by the subject of their root."""
-        self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
-        """The vacancies of services, by the subject of the service."""
-        self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
-        """The index behind `services.replicas_of`, which makes it when it is first needed."""
-        self.holds: Holds = {}
-        """The nodes that are reserved for refused entities under the policy `gpu`."""
-        self._residents: Residents | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
     def remembered(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
@@ -141,16 +127,13 @@ class State:
         return value
 
     @property
-    def residents(self) -> Residents:
-        if self._residents is None:
-            self._residents = Residents(self.pods.values())
-        return self._residents
+    def policy(self) -> GpuPolicy | None:
+        """The settings of the policy `gpu`, or None if that policy does not decide here."""
+        return self.gpu.policy
 
-    def note_start(self, pod: Pod, at: int) -> None:
-        """Record that `pod`, which is on a node, has started at `at`."""
-        pod.started_us = at
-        if self._residents is not None:
-            self._residents.add(str(pod.node), pod.key)
+    @property
+    def residents(self) -> Residents:
+        return self.gpu.residents(self.pods.values())
 
     def follow(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""
@@ -160,7 +143,7 @@ class State:
 
     def configure(self, config: SchedulerConfigured) -> None:
         """Apply `config`. If the policy changes, the caller must put each entity into the queue again."""
-        self.config, self.policy = config, None if self.others_decide else config.gpu
+        self.config, self.gpu.policy = config, None if self.others_decide else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
         self.nodes.count_as_gpus(self.gpu_claims.named)
@@ -425,23 +408,8 @@ class State:
         """Count `count` Pods like `pod` on `node`."""
         spec = pod.spec
         self.nodes.take(node, self.shape_of(pod), self.peer(pod), count)
-        self._count_gpus(pod, count)
+        self.gpu.count(node, pod, count, self.gpus_of)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
-        if self._residents is not None:
-            self._residents.add(node, pod.key)
-
-    def recount_gpus_in_use(self) -> None:
-        """Rebuild `gpus_in_use`. Call this if the policy has changed while Pods stayed counted on nodes."""
-        self.gpus_in_use = {}
-        for pod in self.pods.values() if self.policy is not None else ():
-            if pod.node is not None and not pod.terminal:
-                self._count_gpus(pod, 1)
-
-    def _count_gpus(self, pod: Pod, count: int) -> None:
-        if self.policy is not None and (gpus := count * self.gpus_of(pod)):
-            total = self.gpus_in_use.pop(pod.namespace, 0) + gpus
-            if total:
-                self.gpus_in_use[pod.namespace] = total
 
     def _add_pending(self, waiting: Waiting, pod: Pod) -> None:
         waiting.pending = self._inserted(waiting.pending, pod)
@@ -477,9 +445,7 @@ class State:
             self.assumed.pop(pod.key, None)
             spec = pod.spec
             self.nodes.give_back(pod.node, self.shape_of(pod), self.peer(pod))
-            self._count_gpus(pod, -1)
-            if self._residents is not None:
-                self._residents.remove(pod.node, pod.key)
+            self.gpu.count(pod.node, pod, -1, self.gpus_of)
             left = self.bound_priorities[spec.priority] - 1
             if left:
                 self.bound_priorities[spec.priority] = left
@@ -710,15 +676,13 @@ class State:
             self.absent.copy(),
             self.budgets.copy(),
         )
-        other.gpu_claims, other.gpus_in_use = self.gpu_claims.copy(), self.gpus_in_use.copy()
+        other.gpu_claims, other.gpu = self.gpu_claims.copy(), self.gpu.copy()
         other.priority_classes = self.priority_classes.copy()
         other.bound_priorities = self.bound_priorities.copy()
         other.group_priorities = self.group_priorities.copy()
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
-        other.holds = self.holds.copy()
-        other.vacancies, other._residents, other._remembered = self.vacancies.copy(), None, {}
-        other.lost_replicas, other.replicas = self.lost_replicas.copy(), None
+        other._remembered = {}
         return other
 
     def copy(self) -> "State":

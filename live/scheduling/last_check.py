@@ -47,7 +47,7 @@ def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
 
 def _members(state: State, leaf: str) -> int:
     """The Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
-    bound, lacks = state.members_of(leaf).bound, state.vacancies.get(f"{POD_GROUP}/{leaf}")
+    bound, lacks = state.members_of(leaf).bound, state.gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
     followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
     return len(bound) + followers
 

@@ -10,8 +10,8 @@ from ganger.domain.explaining.kube_events import What
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gpu.services import replicas_of
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.services import replicas_of
 from ganger.domain.state.state import State
 
 _HELD, _KEPT = What("NodesHeld", "Normal", "Scheduling"), What("RoomKept", "Normal", "Scheduling")
@@ -51,7 +51,7 @@ def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
         )
     is_lost = reservation.purpose is Purpose.LOST_MEMBER
     whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"
-    if reservation.entity in state.lost_replicas:
+    if reservation.entity in state.gpu.lost_replicas:
         kind, _, name = reservation.entity.split("/")
         whom = f"the next Pod of {kind} {name}"
     until = "" if reservation.until_us is None else f", until {rfc3339(reservation.until_us)}"
@@ -59,7 +59,9 @@ def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
 
 
 def _pods_of(state: State, name: str) -> list[Pod]:
-    if name in state.lost_replicas:  # one Pod is enough: a rollout would repeat the Event for each replica
+    if (
+        name in state.gpu.lost_replicas
+    ):  # one Pod is enough: a rollout would repeat the Event for each replica
         bound, pending = replicas_of(state, name)
         return [state.pods[key] for key in sorted(pending or bound)[:1]]
     kind, _, key = name.partition("/")

@@ -78,7 +78,7 @@ class Crowded(ClusterMachine):
         key = data.draw(st.sampled_from(sorted(self.state.pods) or ["default/none"]))
         self.act([ChangeField("Pod", key, "deadline", seconds)])
 
-    @precondition(lambda self: self.state.holds)
+    @precondition(lambda self: self.state.gpu.holds)
     @rule(asked=SHORT_JOBS, namespace=TEAMS)
     def a_short_job_comes_during_a_hold(self, asked, namespace):
         self.submit(asked, 0, namespace)
@@ -101,7 +101,7 @@ class Draining(Crowded):
         self.work_until(age)
         self.submit({"gpus": 8, "pods": 4}, 2, "default")
         for _ in range(30):
-            self.work_until(0 if self.state.holds else 1)
+            self.work_until(0 if self.state.gpu.holds else 1)
         for asked in jobs:
             self.submit(asked, 0, "other")
 
@@ -110,7 +110,7 @@ def backfilled(events):
     """The Pods that took held GPUs because they end in time. Checks that without the engine's estimates."""
     state, found = State(), []
     for each in events:
-        if isinstance(bound := each.payload, PodBound) and state.holds:
+        if isinstance(bound := each.payload, PodBound) and state.gpu.holds:
             pod, now = state.pods[bound.pod], each.at
             for hold in reservations(state, now):
                 if hold.purpose is Purpose.LONG_WAIT and jumps_the_line(state, pod, bound.node, hold):
@@ -130,7 +130,7 @@ def jumps_the_line(state, pod, node, hold):
         return False
     held = sum(gpus_in(each.shape.requests) * each.pods for each in hold.shares if each.node == node)
     left = 8 - sum(map(state.gpus_of, (pod, *pods_on(state, [node]))))
-    return held > max(left, 0) and state.gpus_of(pod) > 0 and own.name not in state.vacancies
+    return held > max(left, 0) and state.gpus_of(pod) > 0 and own.name not in state.gpu.vacancies
 
 
 def pods_on(state, names):

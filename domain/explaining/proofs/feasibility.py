@@ -6,7 +6,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.explaining.figures import PodPlacement
 from ganger.domain.explaining.proofs.exhaustive_search import missed, search
 from ganger.domain.explaining.proofs.infeasibility import infeasible
-from ganger.domain.state.gating import leaders_are_enough
+from ganger.domain.state.gpu.minimum import leaders_are_enough
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.state.gating import leaders_are_enough
+from ganger.domain.state.gpu.minimum import leaders_are_enough
 from ganger.domain.state.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.state.state import State
 

@@ -1,6 +1,6 @@
 """Holds: the oldest gang that has waited `holdAfter` reserves the nodes that it needs, so that they drain.
 
-A hold is a logged decision. `State.holds` has what was decided, and all readers use it (`logged_holds`).
+A hold is a logged decision. `State.gpu.holds` has what was decided, and all readers use it (`logged_holds`).
 `_Review` computes what should be held, and `change_of_hold` logs the first difference with an attempt.
 
 A hold leaves capacity idle, so a gang must earn it by waiting. The time that a gang has waited is its credit.
@@ -71,8 +71,8 @@ class NoHold(NamedTuple):
 
 def logged_holds(state: State) -> Iterator[Reservation]:
     """The holds in the log as reservations, by the priority and age of their gangs."""
-    for entity in sorted((state.queue.entities[name] for name in state.holds), key=_turn):
-        held = state.holds[entity.name]
+    for entity in sorted((state.queue.entities[name] for name in state.gpu.holds), key=_turn):
+        held = state.gpu.holds[entity.name]
         if shares := tuple(shares_of(state, held.room)):
             blockers = Forecast(state, state.at).in_the_way(entity.name, shares).values()
             end = max(
@@ -120,7 +120,7 @@ def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
         # 2. Otherwise, add the change of the hold. It ends if the review chose no nodes, or only free nodes:
         # a filter has just refused the gang there, so holding them would not help.
         if choice is None or choice.end_us == HAS_ROOM:
-            if name not in state.holds:
+            if name not in state.gpu.holds:
                 continue
             held = NodesHeld(entity=name)
         else:
@@ -139,7 +139,7 @@ def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
     if state.policy is None or (begin := begin_of_hold(state.policy, entity)) is None:
         return NoHold(NoHoldReason.OFF)
     review = _review_at(state, now)
-    if entity.name in state.holds or not review.needs_hold(entity):
+    if entity.name in state.gpu.holds or not review.needs_hold(entity):
         return None
     if not fits_when_others_end(state, entity):
         return NoHold(NoHoldReason.NEVER_FITS)
@@ -226,7 +226,7 @@ class _Review:
 
     def changes(self) -> Iterator[tuple[str, HoldChoice | None]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
-        holds = self._state.holds
+        holds = self._state.gpu.holds
         chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, HoldChoice)}
         yield from ((name, each) for name, each in chosen.items() if each.end_us == HAS_ROOM)
         yield from ((name, None) for name in sorted(holds) if name not in chosen)
@@ -255,7 +255,7 @@ class _Review:
             if _turn(holder) < _turn(entity) and (nodes & candidate.eligible).any():
                 return NoHold(NoHoldReason.OTHER_HOLDS, holder=holder.name)
         # Rule 1 of the module: keep the held nodes, or trade them for free nodes.
-        if (held := self._state.holds.get(entity.name)) is not None:
+        if (held := self._state.gpu.holds.get(entity.name)) is not None:
             choice = candidate.soonest(tuple(sorted({each.node for each in held.room})))
             if choice.room and self._is_in_time(choice.end_us, self._stays_since(entity)):
                 stays = choice.room == held.room or candidate.is_as_good(held.room, choice)
@@ -333,7 +333,7 @@ def _runs_out(ending: Ending, since: int, millionths: int) -> int:
 
 def _first_in_lines(state: State) -> list[Entity]:
     """The entities that could hold: the holders, and the first of the refused entities with equal demands."""
-    names = dict.fromkeys(state.holds)
+    names = dict.fromkeys(state.gpu.holds)
     for demand, line in state.queue.refused.lines.items():
         if demand is None or not state.gpu_claims.pods:
             names.update((name, None) for _, name in (line if demand is None else line[:1]))

@@ -20,10 +20,10 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
+from ganger.domain.state.gpu.services import replicas_of
+from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.objects import Group, Pod, Vacancy
-from ganger.domain.state.services import replicas_of
 from ganger.domain.state.state import State
-from ganger.domain.state.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.wanted_pods import controller_of, pods_wanted, still_wanted
 
 
@@ -101,7 +101,7 @@ def _expecting(state: State) -> list[_Expecting]:
 
 def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
     """The services with lost replicas. For a replica that is also in a gang, capacity is kept once."""
-    for service, lost in sorted(state.lost_replicas.items()):
+    for service, lost in sorted(state.gpu.lost_replicas.items()):
         if vacancies := [each for each in lost if each.pod not in of_gangs]:
             names = {state.entity_name(state.pods[key]) for key in replicas_of(state, service)[1]}
             priority = max(each.priority for each in vacancies)
@@ -111,7 +111,7 @@ def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
 def _gangs(state: State) -> Iterator[_Expecting]:
     """The gangs that expect Pods, oldest first. A member on a deleted node counts as lost at once."""
     by_name: dict[str, list[Vacancy]] = {}
-    for name, lacks in state.vacancies.items():
+    for name, lacks in state.gpu.vacancies.items():
         if lacks.expected:
             by_name[name] = [
                 each for each in lacks.expected if each.since_us is not None and not each.is_preempted

@@ -47,7 +47,7 @@ class GpuOrder:
 
     def __init__(self, state: State, now: int) -> None:
         self._state = state
-        self._gpus = state.gpus_in_use if namespaces_compete(state) else None
+        self._gpus = state.gpu.in_use if namespaces_compete(state) else None
         self._ages: dict[str, list[_Age]] = {}
         self._rooms = {
             name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED

@@ -3,7 +3,7 @@
 from ganger.domain.scheduling.gpu.followers import leader_subgroups
 from ganger.domain.scheduling.gpu.rack import with_rack
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.gating import leaders_are_enough
+from ganger.domain.state.gpu.minimum import leaders_are_enough
 from ganger.domain.state.state import State
 
 

@@ -26,10 +26,12 @@ def releasable(state: State, now: int) -> list[Group]:
 def released_for(state: State, name: str, priority: int, now: int) -> list[DisruptionUnit]:
     """The gangs that may be released for the entity `name` of `priority`."""
     roots = releasable(state, now)
-    own = state.group_of(name) if roots and name in state.vacancies else None
+    own = state.group_of(name) if roots and name in state.gpu.vacancies else None
     # At equal priority, a preemptor that is below its minimum itself may release only younger gangs.
     rank = (
-        (priority, 0) if own is None or state.vacancies[name].short_us is None else (priority, -own.arrival)
+        (priority, 0)
+        if own is None or state.gpu.vacancies[name].short_us is None
+        else (priority, -own.arrival)
     )
     units = (
         whole_unit(state, root, root.priority) for root in roots if (root.priority, -root.arrival) < rank
@@ -47,6 +49,6 @@ def is_released(state: State, victim: Pod, now: int) -> bool:
 def _short(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
     """The gangs below their minimum, each with the time from which it may be released."""
     if policy.release_short_gang_after_us is not None:
-        for name, vacancies in state.vacancies.items():
+        for name, vacancies in state.gpu.vacancies.items():
             if vacancies.short_us is not None and (root := state.group_of(name)) is not None:
                 yield root, vacancies.short_us + policy.release_short_gang_after_us

@@ -150,9 +150,9 @@ def _last_change(state: State, now: int) -> object:
 
 def _exemptions(state: State, now: int) -> object:
     """A value that differs whenever an unchanged entity may have become exempt from a reservation."""
-    deadlines = state.position if state.holds and state.read_objects else None  # of Jobs and Workloads
+    deadlines = state.position if state.gpu.holds and state.read_objects else None  # of Jobs and Workloads
     # A gang that Kueue has admitted holds early, so an older gang can become exempt by time alone.
-    holders = (state.queue.entities[name] for name in state.holds if name in state.queue.entities)
+    holders = (state.queue.entities[name] for name in state.gpu.holds if name in state.queue.entities)
     moment = now if any(each.admitted_us is not None for each in holders) else None
     return _timed_rules(state, now), state.policy, deadlines, moment
 

@@ -18,7 +18,7 @@ def evictable_units(
 ) -> list[DisruptionUnit]:
     """What the entity `name` of `priority` may evict, in any order."""
     units = units_below(state, priority) if may_preempt else []
-    released = released_for(state, name, priority, now) if state.vacancies else []
+    released = released_for(state, name, priority, now) if state.gpu.vacancies else []
     return with_whole(state, without_spare_members(state, units), released) if units or released else []
 
 

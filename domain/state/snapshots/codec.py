@@ -8,7 +8,7 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.holds import Holds
+from ganger.domain.state.gpu.holds import Holds
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,
@@ -130,9 +130,9 @@ def _image_of(state: State) -> _EncodedState:
         absent=dict(sorted(state.absent.items())),
         observed=state.observed,
         listed=sorted(state.listed),
-        vacancies=dict(sorted(state.vacancies.items())),
-        holds=dict(sorted(state.holds.items())),
-        lost_replicas=dict(sorted(state.lost_replicas.items())),
+        vacancies=dict(sorted(state.gpu.vacancies.items())),
+        holds=dict(sorted(state.gpu.holds.items())),
+        lost_replicas=dict(sorted(state.gpu.lost_replicas.items())),
     )
 
 
@@ -168,9 +168,9 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     for record, facts in image.nodes:
         state.node_records[record.key] = record
         state.nodes.put(facts)
-    state.absent, state.vacancies = image.absent, image.vacancies
-    state.lost_replicas = image.lost_replicas
-    state.holds = image.holds
+    state.absent, state.gpu.vacancies = image.absent, image.vacancies
+    state.gpu.lost_replicas = image.lost_replicas
+    state.gpu.holds = image.holds
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }

@@ -16,7 +16,7 @@ from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
-from ganger.domain.state.gating import leaders_are_enough
+from ganger.domain.state.gpu.minimum import leaders_are_enough
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State

@@ -160,7 +160,7 @@ def test_a_takeover_counts_the_gpus_that_running_pods_request_and_claim():
     of_gpus["metadata"]["uid"] = "class"
     world.see(of_gpus, three, claiming, pod("requests", on="n"))
     world.add(*world.state.observed.handed_to(("ganger",)))
-    assert world.state.gpus_in_use == world.state.copy().gpus_in_use == {"default": 5}
+    assert world.state.gpu.in_use == world.state.copy().gpu.in_use == {"default": 5}
 
 
 def test_the_queue_follows_a_takeover_and_its_end():

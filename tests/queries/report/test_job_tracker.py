@@ -194,7 +194,7 @@ def test_in_the_stores_of_releases_the_gpus_in_use_are_those_of_the_state(tmp_pa
     for event in events:
         tracker.follow([event])
         held = sum(each.gpus for row in tracker.open_rows() for each in row.allocated if each.end is None)
-        assert held == sum(tracker.state.gpus_in_use.values())
+        assert held == sum(tracker.state.gpu.in_use.values())
 
 
 def test_a_job_that_its_user_suspends_waits_for_no_gpus():

@@ -74,7 +74,7 @@ def _end_of_holds(case: Case) -> int | None:
 def has_unlogged_holds(case: Case) -> bool:
     """Whether the job was last refused by a release that held nodes without logging that."""
     state, unit = case.state, case.unit
-    if state.policy is None or state.policy.hold_after_us is None or state.holds or unit is None:
+    if state.policy is None or state.policy.hold_after_us is None or state.gpu.holds or unit is None:
         return False
     return unit.analysis.attempt is not None and has_earlier_rules(unit.analysis.attempt.scheduler)
 
@@ -163,7 +163,7 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
         job = waiting_job(case, held.entity)
         verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - held.since_us)
         return (f"{where} {verb} reserved for ", job, f", which has waited {waited}")
-    if held.entity in state.lost_replicas:
+    if held.entity in state.gpu.lost_replicas:
         return (
             f"capacity on {where} is reserved for the next Pod of ",
             Ref.of(held.entity),

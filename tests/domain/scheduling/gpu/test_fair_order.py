@@ -59,8 +59,8 @@ def test_priority_comes_first_and_then_the_namespace_with_the_older_next_job():
 def test_usage_is_counted_when_the_policy_changes():
     cluster = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job_in("a", "a", 3, runs=9))
     cluster.configure(configuration(ganger={"policy": "gpu"}))
-    assert cluster.state.gpus_in_use == cluster.state.copy().gpus_in_use == {"a": 3}
-    assert cluster.run(9).state.gpus_in_use == {}
+    assert cluster.state.gpu.in_use == cluster.state.copy().gpu.in_use == {"a": 3}
+    assert cluster.run(9).state.gpu.in_use == {}
 
 
 def in_plain_order(state, now, order):

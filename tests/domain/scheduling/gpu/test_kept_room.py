@@ -23,7 +23,7 @@ def test_the_room_of_a_failed_member_is_kept_for_its_successor():
     cluster = running().end("g-1").run(119)
     assert (cluster.held(), cluster.node_of("other")) == ({"g": ("n1",)}, None)
     assert (cluster.submit(successor()).nodes_of("g"), cluster.held()) == (["n0", "n1"], {})
-    assert cluster.state.vacancies == {}
+    assert cluster.state.gpu.vacancies == {}
 
 
 def test_it_is_given_up_after_its_time():

@@ -37,7 +37,11 @@ def test_a_new_pod_gets_the_room_against_a_hold(kind, is_early):
     if is_early:
         assert cluster.submit(new).run(5).held() == {"other": ("n1",)}
     cluster.run(60).submit(*([] if is_early else [new]))
-    assert (cluster.node_of("new"), cluster.node_of("other"), cluster.state.lost_replicas) == ("n1", None, {})
+    assert (cluster.node_of("new"), cluster.node_of("other"), cluster.state.gpu.lost_replicas) == (
+        "n1",
+        None,
+        {},
+    )
 
 
 def test_any_of_its_pods_may_use_all_its_room():
@@ -63,7 +67,7 @@ def test_none_is_kept_after_a_surge():
 
 def test_none_is_kept_for_a_victim():
     cluster = serving().submit(job("vip", 4, **HIGH), job("other", 4)).run(60)
-    assert (len(cluster.evicted()), cluster.state.lost_replicas) == (1, {})
+    assert (len(cluster.evicted()), cluster.state.gpu.lost_replicas) == (1, {})
     assert cluster.node_of("other") == cluster.node_of("vip") is not None
 
 
@@ -95,7 +99,7 @@ def test_none_is_kept_for_a_pod_that_is_not_wanted(kind, change, pod_first):
     observe(cluster, kind, spec, **(DELETING if change == "deleting" else {}))
     if not pod_first:
         remove(cluster, "web-1")
-    assert (cluster.node_of("other"), cluster.state.lost_replicas) == ("n1", {})
+    assert (cluster.node_of("other"), cluster.state.gpu.lost_replicas) == ("n1", {})
 
 
 def test_a_job_that_is_scaled_down_keeps_the_room_of_a_member_that_fails():
@@ -109,6 +113,6 @@ def test_nothing_is_left_of_pods_that_have_ended():
     cluster = serving()
     for number in range(1, 6):
         remove(cluster, f"web-{number}").submit(replica(f"web-{number + 1}"))
-    assert cluster.state.lost_replicas == {}
+    assert cluster.state.gpu.lost_replicas == {}
     observe(remove(remove(cluster, "web-0"), "web-6"), "Deployment", None)
-    assert (cluster.state.lost_replicas, cluster.state.replicas) == ({}, {})
+    assert (cluster.state.gpu.lost_replicas, cluster.state.gpu.replicas) == ({}, {})

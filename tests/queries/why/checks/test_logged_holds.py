@@ -153,7 +153,7 @@ def test_a_redacted_log_has_the_holds_without_names(stored, sqlite_store):
     assert b"secret" not in file.getvalue()
     import_log(sqlite_store, "shared", BytesIO(file.getvalue()))
     shared = Cluster.open(sqlite_store, "shared", clock=VirtualClock(memory.now))
-    assert [len(each.room) for each in shared.state.holds.values()] == [2]
+    assert [len(each.room) for each in shared.state.gpu.holds.values()] == [2]
     assert replay(StoredLog(shared.log)).same
 
 
@@ -162,4 +162,4 @@ def test_a_trial_lets_a_gang_hold_that_was_not_tried_yet(stored):
     memory.apply([*job("big", 8, 2), *job("small", 1)])
     trial = Trial(stored(memory), memory.state, memory.now)
     assert trial.run(Goal("Pod", "default/small", 0, False), SearchBudget(50)) is None
-    assert trial.state.holds == memory.run(0).state.holds != {}
+    assert trial.state.gpu.holds == memory.run(0).state.gpu.holds != {}

@@ -24,7 +24,7 @@ def record_hold(holds: Holds, queue: Queue, held: NodesHeld, at: int) -> None:
     if held.entity not in queue.entities:
         raise CorruptLog(f"{held.entity} cannot hold nodes: it is not in the queue")
     before = holds.pop(held.entity, None)
-    if held.room:
+    if held.room and queue.by_demand:
         holds[held.entity] = HeldNodes(held.room, at if before is None else before.since_us)
 
 

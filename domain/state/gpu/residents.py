@@ -1,4 +1,4 @@
-"""The Pods on each node. Only the policy `gpu` asks, so a State makes this index when it is first needed."""
+"""The Pods on each node. A State makes this index when it is first needed."""
 
 from collections.abc import Hashable, Iterable
 from typing import Any
@@ -33,14 +33,14 @@ class Residents:
         return found
 
     def add(self, node: str, key: str) -> None:
-        """Add the Pod `key` to `node`. Call this also when a Pod on it has started, so that caches see it."""
         self._keys.setdefault(node, {})[key] = None
-        self._note(node)
+        self.note(node)
 
     def remove(self, node: str, key: str) -> None:
         del self._keys[node][key]
-        self._note(node)
+        self.note(node)
 
-    def _note(self, node: str) -> None:
+    def note(self, node: str) -> None:
+        """Tell the caches that a Pod on `node` has changed."""
         for _, changed in self._derived.values():
             changed.add(node)

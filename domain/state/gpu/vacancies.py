@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
-from ganger.domain.state import services
+from ganger.domain.state.gpu import services
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import final_controller_of
@@ -74,7 +74,10 @@ def _reduce_for_gangs(
         case _:
             reduce(state, payload, position, at)
             if isinstance(payload, _GROUP_EVENTS):
-                for name in (*state.vacancies, state.forest.entity_name(payload.key, ev.kind_of(payload))):
+                for name in (
+                    *state.gpu.vacancies,
+                    state.forest.entity_name(payload.key, ev.kind_of(payload)),
+                ):
                     _store_vacancies(state, name, at)
             return
     # 2. Apply the event, and look at the member before and after it.
@@ -86,7 +89,7 @@ def _reduce_for_gangs(
         return
     # 3. The member has left its node, has got a node, or is being deleted. Or its binding is confirmed.
     name = state.forest.entity_name(group)
-    found = state.vacancies.get(name, _NO_VACANCIES)
+    found = state.gpu.vacancies.get(name, _NO_VACANCIES)
     if now is None:
         assert was is not None
         found = (
@@ -106,13 +109,15 @@ def _reduce_for_gangs(
 
 def note_all_vacancies(state: State, at: int) -> None:
     """Bring the vacancies of all gangs up to date, after the policy or the scheduler names have changed."""
-    state.replicas = None
+    state.gpu.replicas = None
     if state.policy is None:
-        state.vacancies.clear()
-        state.lost_replicas.clear()
+        state.gpu.vacancies.clear()
+        state.gpu.lost_replicas.clear()
         return
     succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
-    for name in sorted({state.forest.entity_name(group) for group in state.members} - state.vacancies.keys()):
+    for name in sorted(
+        {state.forest.entity_name(group) for group in state.members} - state.gpu.vacancies.keys()
+    ):
         leaves = state.leaves_of(*name.split("/", 1))
         _store_vacancies(
             state, name, at, Vacancies(succeeded=_sorted(Counter({leaf: succeeded[leaf] for leaf in leaves})))
@@ -142,7 +147,7 @@ def _group_awaiting_end_of(state: State, key: str) -> str:
     pod = state.pods.get(key)
     if pod is None or pod.deletion is None:
         return ""
-    expected = (each for found in state.vacancies.values() for each in found.expected)
+    expected = (each for found in state.gpu.vacancies.values() for each in found.expected)
     return next((each.group for each in expected if each.pod == key and each.since_us is None), "")
 
 
@@ -237,7 +242,7 @@ def _store_vacancies(
 
     A Pod that is only assumed may still lose its node. Then `is_certain` is false, and `short_us` stays.
     """
-    before, root = state.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
+    before, root = state.gpu.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
     if root is None or root.parent is not None or root.policy != "gang" or not state.has_bound(root):
         return
     found = before if found is None else found
@@ -246,4 +251,4 @@ def _store_vacancies(
         since = at if found.short_us is None else found.short_us
         found = replace(found, short_us=since if is_short else None)
     if found != _NO_VACANCIES:
-        state.vacancies[name] = found
+        state.gpu.vacancies[name] = found

@@ -8,11 +8,21 @@ in simulated clusters and older logs, move nothing.
 The rules of the policy read the results alone: `Entity.timestamp` and `Entity.admitted_us`.
 """
 
+from ganger.domain.kube.policy import OLDEST
 from ganger.domain.kube.times import EARLIEST, LATEST
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity
+from ganger.domain.state.queue import Entity, QueueGate
 from ganger.domain.state.state import State
+
+
+def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpus: int, at: int) -> None:
+    """Set the gate of `entity`, and the fields by which the policy orders it: its GPUs and its wait."""
+    policy = state.gpu.policy
+    if policy is not None and entity.gate is not None and gate is None:
+        entity.timestamp = at  # its wait counts from the removal of its last gate
+    entity.gate = gate
+    entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
 
 
 def date_back(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:

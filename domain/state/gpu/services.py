@@ -1,6 +1,6 @@
 """The Pods that a service (Deployment, StatefulSet or ReplicaSet) has lost, under the policy `gpu`.
 
-A service has no gang, so its vacancies are kept apart, in `State.lost_replicas`. A vacancy is recorded when a
+A service has no gang, so its vacancies are kept apart, in `lost_replicas`. A vacancy is recorded when a
 Pod leaves its node. It is dropped once the service has all the Pods that it wants, whether a Pod or the
 service has changed. So the order of the watches does not matter, and a service never has more vacancies than
 `replicas`.
@@ -18,16 +18,16 @@ _KINDS: Final = frozenset({"Deployment.apps", "ReplicaSet.apps", "StatefulSet.ap
 
 def replicas_of(state: State, service: str) -> tuple[set[str], set[str]]:
     """The keys of the bound Pods of `service`, and of its pending Pods. Terminating Pods are left out."""
-    if state.replicas is None:
-        state.replicas = {}
+    if state.gpu.replicas is None:
+        state.gpu.replicas = {}
         for pod in state.pods.values():
             index_replica(state, pod.key, None)
-    return state.replicas.get(service, (set(), set()))
+    return state.gpu.replicas.get(service, (set(), set()))
 
 
 def index_replica(state: State, key: str, former_service: str | None) -> None:
-    """Bring `State.replicas` up to date with the Pod `key`, which may be gone."""
-    index, pod = state.replicas, state.pods.get(key)
+    """Bring `State.gpu.replicas` up to date with the Pod `key`, which may be gone."""
+    index, pod = state.gpu.replicas, state.pods.get(key)
     if index is None:
         return
     if former_service is not None and former_service in index:
@@ -41,12 +41,12 @@ def index_replica(state: State, key: str, former_service: str | None) -> None:
 
 
 def replica_lost(state: State, service: str, vacancy: Vacancy, at: int) -> None:
-    _store(state, service, [*state.lost_replicas.get(service, ()), vacancy], at)
+    _store(state, service, [*state.gpu.lost_replicas.get(service, ()), vacancy], at)
 
 
 def replica_bound(state: State, service: str, pod: Pod, at: int) -> None:
     """`pod` fills a vacancy on its own node, if there is one."""
-    lost = list(state.lost_replicas.get(service, ()))
+    lost = list(state.gpu.lost_replicas.get(service, ()))
     if filled := next((each for each in lost if each.node == pod.node), None):
         lost.remove(filled)
     _store(state, service, lost, at)
@@ -55,15 +55,15 @@ def replica_bound(state: State, service: str, pod: Pod, at: int) -> None:
 def object_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at: int) -> None:
     if changed.kind in _KINDS:
         service = f"{changed.kind.partition('.')[0]}/{changed.key}"
-        _store(state, service, list(state.lost_replicas.get(service, ())), at)
+        _store(state, service, list(state.gpu.lost_replicas.get(service, ())), at)
 
 
 def _store(state: State, service: str, lost: list[Vacancy], at: int) -> None:
     """Keep the vacancies in `lost` that are recent and still wanted."""
-    state.lost_replicas.pop(service, None)
+    state.gpu.lost_replicas.pop(service, None)
     keep_us = state.policy and state.policy.hold_for_lost_member_us
     recent = [each for each in lost if keep_us and at < (each.since_us or 0) + keep_us]
     if recent:
         bound: dict[str | None, int] = {service: len(replicas_of(state, service)[0])}
         if wanted := still_wanted(state.read_objects, recent, bound, if_unknown=False):
-            state.lost_replicas[service] = tuple(wanted)
+            state.gpu.lost_replicas[service] = tuple(wanted)
