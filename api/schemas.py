@@ -4,7 +4,6 @@ Most answers are encoded from a struct, which also describes them. The structs h
 are made of stored bytes and of plain objects.
 """
 
-import re
 from collections.abc import Iterable, Mapping
 from types import UnionType
 from typing import Annotated, Any, Final, get_args
@@ -14,10 +13,13 @@ from msgspec import UNSET, Meta, UnsetType
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 
+from ganger.api.event_schemas import EVENT, schemas_of_events, with_renamed
+from ganger.api.field_descriptions import REFERENCE, described_schemas
 from ganger.api.replies import JSON
 from ganger.domain.explaining.difference import StateDifference
 from ganger.domain.explaining.node_map.parts import NodeMap
 from ganger.domain.explaining.queue_listing import QueueListing
+from ganger.domain.log.envelope import Envelope
 from ganger.queries.disagreements.listing import DisagreementList
 from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.log_pages import LoggedEvent, LogItem, LogPage
@@ -29,8 +31,6 @@ from ganger.queries.why.answer.explanation import Brief, Explanation
 from ganger.replay.comparing.tried_help import TriedHelp
 from ganger.replay.comparing.whatif import WhatIf
 from ganger.replay.replay import ReplayResult
-
-_REFERENCE = "#/components/schemas/{name}"
 
 
 class RequestBody(BaseModel):
@@ -47,31 +47,47 @@ class StatusCause(AnswerBody):
     """One fault of a manifest."""
 
     reason: str
+    """The kind of fault, such as `FieldValueInvalid`."""
     message: str
+    """What is wrong with the value."""
     field: str
+    """The path of the field in the manifest."""
 
 
 class StatusDetails(AnswerBody):
     """The object of a refusal, and all causes."""
 
     name: str | UnsetType = UNSET
+    """The name of the object."""
     group: str | UnsetType = UNSET
+    """The API group of the object."""
     kind: str | UnsetType = UNSET
+    """The kind or the resource of the object."""
     uid: str | UnsetType = UNSET
+    """The uid of the object."""
     causes: list[StatusCause] | UnsetType = UNSET
+    """The faults of the manifest."""
 
 
 class Status(AnswerBody, kw_only=True):
     """A Kubernetes Status: every refusal is one."""
 
     kind: str
+    """Always `Status`."""
     api_version: str
+    """Always `v1`."""
     metadata: dict[str, Any]
+    """Empty. Kubernetes' clients expect the field."""
     status: str
+    """`Failure` for a refusal."""
     message: str
+    """What is wrong, for people."""
     reason: str
+    """The kind of refusal, for programs, such as `NotFound`."""
     details: StatusDetails | UnsetType = UNSET
+    """The object and the faults, if the refusal has any."""
     code: int
+    """The HTTP status code."""
 
 
 class Object(AnswerBody):
@@ -153,6 +169,7 @@ _ANSWERS: Final = (
     Brief,
     Configuration,
     Entry,
+    Envelope,
     Explanation,
     Head,
     LogPage,
@@ -176,15 +193,18 @@ _ANSWERS: Final = (
 
 def schemas_of_answers() -> dict[str, dict[str, Any]]:
     """The schemas of all answers and of their parts, by name."""
-    _, found = msgspec.json.schema_components(_ANSWERS, ref_template=_REFERENCE)
-    return {name: _as_sent(schema) for name, schema in found.items()}
+    found = described_schemas(_ANSWERS)
+    del found[LoggedEvent.__name__]  # Python gets this decoded event, but the routes send the stored line
+    stored = {LoggedEvent.__name__: EVENT}
+    sent = {name: _as_sent(with_renamed(schema, stored)) for name, schema in found.items()}
+    return sent | schemas_of_events(sent[EVENT], taken=sent)
 
 
 def _as_sent(schema: dict[str, Any]) -> dict[str, Any]:
-    """`schema` for readers of answers: fields with a default are always there, and are named as in JSON."""
+    """`schema` for readers of answers: fields with a default are always there."""
     fields: Mapping[str, dict[str, Any]] = schema.get("properties", {})
     always = {*schema.get("required", ()), *(name for name, each in fields.items() if "default" in each)}
-    sent = schema | {"description": _in_json(schema.get("description", ""))}
+    sent = dict(schema)
     if fields:
         sent["required"] = [name for name in fields if name in always]
         sent["properties"] = {
@@ -194,17 +214,11 @@ def _as_sent(schema: dict[str, Any]) -> dict[str, Any]:
     return sent
 
 
-def _in_json(text: str) -> str:
-    """A docstring with the names and values that JSON has."""
-    named = re.sub(r"`[a-z]+(_[a-z]+)+`", lambda found: f"`{to_camel(found[0][1:-1])}`", text)
-    return re.sub(r"\bNone\b", "null", named)
-
-
 def reference(answer: type | UnionType) -> dict[str, Any]:
     """The schema that refers to that of `answer`, or of each type of a union."""
     if isinstance(answer, UnionType):
         return {"anyOf": [reference(each) for each in get_args(answer)]}
-    return {"$ref": _REFERENCE.format(name=answer.__name__)}
+    return {"$ref": REFERENCE.format(name=answer.__name__)}
 
 
 def body_of(model: type[BaseModel]) -> dict[str, Any]:

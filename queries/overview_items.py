@@ -9,18 +9,20 @@ from ganger.domain.kube.wording import number_of
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """A job that has not started, with these fields of `why`. `started` is None if ganger cannot tell.
-
-    A gang or a Pod that nothing owns is a job, too. It asks for `gpus`. `waiting_since` is None if its
-    objects do not show it. An older server gives neither.
-    """
+    """A job that has not started. A gang or a Pod that nothing owns is a job, too."""
 
     job: JobCounts
+    """The job and the numbers of its Pods."""
     started: bool | None
+    """False, or None if ganger cannot tell whether the job has started."""
     findings: tuple[ShownFinding, ...]
+    """The causes, the main cause first."""
     object: ObjectRef
+    """The object to ask `why` about for the whole answer."""
     gpus: int | None = None
+    """How many GPUs the job requests, including its missing Pods. An older server gives no number."""
     waiting_since: str | None = None
+    """When the job began to wait, in RFC 3339. None if its objects do not show that."""
 
     @property
     def code(self) -> str:
@@ -29,23 +31,25 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The jobs of `namespace` that have not started, or those of all if that is None.
-
-    `items` are grouped by the code of their first finding, the largest group first. `lacks` has a sentence
-    for each reason why the list may not be whole. `not_watched` is as for `why`. Unless it
-    `has_read_pods`, an empty list does not show that no job waits. `not_looked_at` is a sentence about the
-    kinds of job that were not read; it is empty without Pods, and in a cluster that ganger simulates.
-    It `is_restricted` if the API server refused to list the Pods of all namespaces.
-    """
+    """The jobs that have not started."""
 
     at: LogMoment
+    """The point in time that the answer is about."""
     namespace: str | None
+    """The namespace that was asked about, or None for all namespaces."""
     items: tuple[UnstartedJob, ...]
+    """The jobs, grouped by the code of their first finding, the largest group first."""
     lacks: tuple[str, ...] = ()
+    """A sentence for each reason why the list may be incomplete."""
     has_read_pods: bool = True
+    """Whether any Pod was read. If not, an empty list does not show that no job waits."""
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each gap of the record at that time. Left out if there is no gap."""
     not_looked_at: str = ""
+    """A sentence about the kinds of job that were not read. It is empty without Pods, and in a cluster that
+    ganger simulates."""
     is_restricted: bool = False
+    """Whether the API server refused to list the Pods of all namespaces."""
 
     @property
     def is_whole(self) -> bool:

@@ -49,12 +49,16 @@ class ExplanationPart(msgspec.Struct, frozen=True, kw_only=True, rename="camel")
 
 
 class ObjectRef(ExplanationPart, frozen=True, kw_only=True):
-    """The explained object; `namespace` is None for a cluster-wide kind."""
+    """The explained object."""
 
     kind: str
+    """The kind of the object, such as `PodGroup`."""
     namespace: str | None
+    """The namespace of the object, or None for a cluster-wide kind."""
     name: str
+    """The name of the object."""
     uid: str
+    """The uid of the object."""
 
     @property
     def subject(self) -> str:
@@ -71,26 +75,30 @@ class LogMoment(ExplanationPart, frozen=True, kw_only=True):
     """A position of the log and a time."""
 
     position: int
+    """The position of the last event that counts."""
     time: str
+    """The time, in RFC 3339."""
 
 
 class Quorum(ExplanationPart, frozen=True, kw_only=True):
-    """How many members a group needs and has.
-
-    `created` counts the members that exist and have not ended, `scheduled` those on nodes. `placeable` counts
-    the others that fit in the last attempt, None if it was not refused. `missing` names what a gated group
-    lacks. The members of a composite are the groups directly below it; `ready` of them have their own quorum.
-    Of the `scheduled` members, `assumed` still wait for volumes or devices.
-    """
+    """How many members a group needs and has. The members of a composite are the groups directly below it."""
 
     policy: str
+    """The scheduling policy of the group: `gang` or `basic`."""
     min_count: int
+    """How many members the group needs to start."""
     created: int
+    """How many members exist and have not ended."""
     scheduled: int
+    """How many members are on nodes. For a composite, how many of its groups have started."""
     placeable: int | None
+    """How many waiting Pods fitted in the last attempt. None if the group was not refused."""
     missing: tuple[str, ...]
+    """What a gated group lacks, in words: members, a group, or the removal of scheduling gates."""
     ready: int | UnsetType = UNSET
+    """Only for a composite: how many of its groups have their own quorum."""
     assumed: int | UnsetType = UNSET
+    """How many of the `scheduled` members still wait for volumes or devices. Left out if 0."""
 
     @property
     def on_nodes(self) -> str:
@@ -100,102 +108,128 @@ class Quorum(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Attempt(ExplanationPart, frozen=True, kw_only=True):
-    """The attempt that the verdict comes from, or that bound the object.
-
-    It was based on the State at `snapshot_position`. Its findings are in the event at `findings_position`,
-    which is an earlier one if nothing new was found.
-    """
+    """The attempt that the verdict comes from, or that bound the object."""
 
     position: int
+    """The log position of the attempt's event."""
     snapshot_position: int
+    """The position of the log whose state the attempt was based on."""
     findings_position: int
+    """The position of the event with the findings: an earlier attempt if nothing new was found."""
     number: int
+    """Which attempt of the waiting entity this is, counted from 1."""
     outcome: str
+    """`scheduled`, `unschedulable`, `error` or `waitingOnPreemption`."""
     scheduler: str
+    """The program that decided, as in `ganger VERSION, rules N`."""
     time: str
+    """The time of the decision, in RFC 3339."""
 
 
 class Reason(ExplanationPart, frozen=True, kw_only=True):
-    """Why `count` nodes were ruled out; `examples` are the first ones by name."""
+    """One reason for which a filter ruled out nodes."""
 
     reason: str
+    """The filter's text, such as `Insufficient cpu`."""
     filter: str
+    """The name of the filter plugin, such as `NodeResourcesFit`."""
     count: int
+    """How many nodes were ruled out for this reason."""
     preemption_may_help: bool
+    """Whether evicting Pods may help on at least one of these nodes."""
     examples: tuple[str, ...]
+    """The names of the first three of these nodes, by name."""
 
 
 class Figures(ExplanationPart, frozen=True, kw_only=True):
-    """A resource at the first failure: the request of one Pod, and the free amounts.
-
-    These count only nodes that the Pod may use. `free_elsewhere` is what is free on the others, which are
-    cordoned, tainted or have other labels; UNSET if that is nothing.
-    """
+    """A resource at the first failure: the request of one Pod, and the free amounts."""
 
     name: str
+    """The name of the resource, such as `nvidia.com/gpu`."""
     asked: str
+    """What one Pod requests, as a Kubernetes quantity."""
     free_on_best_node: str
+    """The most that is free on one node that the Pod may use, as a Kubernetes quantity."""
     free_in_cluster: str
+    """What is free on all nodes that the Pod may use, as a Kubernetes quantity."""
     free_elsewhere: str | UnsetType = UNSET
+    """What is free on the other nodes, which are cordoned, tainted or have other labels. Left out if that is
+    nothing."""
 
 
 class Shape(ExplanationPart, frozen=True, kw_only=True):
-    """Equal Pods that did not fit on any of `total_nodes` nodes.
-
-    `obstacles` say which taints, labels, ports and other Pods the reasons in `nodes` are about. `where` is
-    the topology domain of all these nodes, as in `rack r1`; empty if they are the whole cluster.
-    """
+    """Equal Pods that did not fit on any node."""
 
     pods: tuple[str, ...]
+    """The names of the Pods."""
     requests: dict[str, str]
+    """By resource, what one Pod requests, as a Kubernetes quantity."""
     message: str
+    """Kubernetes' text for these Pods."""
     total_nodes: int
+    """How many nodes were tried."""
     nodes: tuple[Reason, ...]
+    """The reasons for which nodes were ruled out."""
     resources: tuple[Figures, ...]
+    """For each requested resource, how much was free. GPUs and other devices are first."""
     obstacles: tuple[str, ...] = ()
+    """Which taints, labels, ports and other Pods the reasons in `nodes` are about, in words."""
     where: str = ""
+    """The topology domain of these nodes, as in `rack r1`. Empty if they are the whole cluster."""
 
 
 class Placement(ExplanationPart, frozen=True, kw_only=True):
-    """Why `group` did not fit in `domain`, a value of the label `key` on `nodes` nodes.
-
-    `scheduled` counts its members (of a composite: groups) that fit. `resource` is what is missing, if
-    anything: the group needs `asked` of it, and `free` is free in the whole domain.
-    """
+    """Why a group did not fit in one topology domain."""
 
     group: str
+    """The subject of the group."""
     key: str
+    """The node label of the group's topology constraint."""
     domain: str
+    """The value of that label on the nodes of the domain."""
     nodes: int
+    """How many nodes the domain has."""
     scheduled: int
+    """How many members (of a composite: groups) fit there, with those that run already."""
     reason: str
+    """What most nodes say about the first member that does not fit, or the text of the group."""
     resource: str | None = None
+    """The name of the missing resource. None if the reason is not a resource."""
     asked: str | None = None
+    """What the group needs of `resource`, as a Kubernetes quantity, or None."""
     free: str | None = None
+    """What is free of `resource` in the whole domain, as a Kubernetes quantity, or None."""
 
 
 class TreeNode(ExplanationPart, frozen=True, kw_only=True):
-    """A group in its tree. `group` is its subject, `message` Kubernetes' text, `reason` ganger's short one.
-
-    `min_count`, `created` and `scheduled` are as in Quorum. `placeable` counts the waiting members that fit
-    in the last attempt, None if no attempt was refused. `domain` is the value of the label `topology_key`
-    that the attempt chose, or that its findings are about. `refused_domains` counts the domains that were
-    tried if it fitted in none.
-    """
+    """A group in its tree. The members of a composite are the groups directly below it."""
 
     group: str
+    """The subject of the group."""
     verdict: VerdictKind
+    """The state of the group."""
     reason: str
+    """ganger's short text about that state."""
     message: str
+    """Kubernetes' text about the group in the last attempt, or empty."""
     policy: str
+    """The scheduling policy of the group: `gang` or `basic`."""
     min_count: int
+    """How many members the group needs to start."""
     created: int
+    """How many members exist and have not ended."""
     scheduled: int
+    """How many members are on nodes. For a composite, how many of its groups have started."""
     placeable: int | None = None
+    """How many members fitted in the last attempt. None if the group was not refused."""
     topology_key: str | None = None
+    """The node label of the group's topology constraint, or None."""
     domain: str | None = None
+    """The value of that label that the attempt chose, or that its findings are about. Otherwise None."""
     refused_domains: int = 0
+    """How many domains were tried, if the group fitted in no domain. Otherwise 0."""
     children: "tuple[TreeNode, ...]" = ()
+    """The groups directly below this group."""
 
 
 class CauseKind(enum.StrEnum):
@@ -224,229 +258,288 @@ class CauseKind(enum.StrEnum):
 
 
 class Cause(ExplanationPart, frozen=True, kw_only=True):
-    """What caused a tree to be gated or refused: the last group in `path`, or a missing group above it.
-
-    `path` has subjects, the root first. `pods` are the members that do not fit, `resource` is what they lack,
-    and `domain` where they were tried, a value of the label `topology_key`. `text` describes the cause.
-    If it has several facts, `clauses` has them one by one. `objects` are the subjects of the nodes that are
-    nearly suitable, and of the Pods that are in the way there.
-    """
+    """What caused a Pod or a tree of groups to be gated or refused."""
 
     kind: CauseKind
+    """What the cause is about."""
     path: tuple[str, ...]
+    """The subjects of the groups down to the cause, the root first. The cause is the last group, or a missing
+    group above it. Without a group, it has the subject of the Pod."""
     text: str
+    """The cause in words."""
     clauses: tuple[str, ...] = ()
+    """The facts of `text`, one by one."""
     objects: tuple[str, ...] = ()
+    """The subjects of the nodes that are nearly suitable, and of the Pods that are in the way there."""
     pods: tuple[str, ...] = ()
+    """The names of the Pods that do not fit."""
     resource: str | None = None
+    """The name of the resource that these Pods lack, or None."""
     domain: str | None = None
+    """The topology domain in which they were tried, a value of the label `topology_key`, or None."""
     topology_key: str | None = None
+    """The node label of the topology constraint, or None."""
 
 
 class EvictedUnit(ExplanationPart, frozen=True, kw_only=True):
-    """Pods that can only be evicted together; `unit` is the subject of a Pod or a group.
-
-    `order` is the rank by importance, 1 for the most important. `fate` is `victim`, `reprieved` (evicting it
-    was considered, but not needed) or `spared` (evicting it would not have helped).
-    """
+    """Pods that can only be evicted together."""
 
     unit: str
+    """The subject of the Pod or the group."""
     order: int
+    """The rank by importance, 1 for the most important unit."""
     priority: int
+    """The priority of the unit."""
     pods: tuple[str, ...]
+    """The names of its Pods."""
     nodes: tuple[str, ...]
+    """The names of its nodes, with ranges of numbers, as in `n[0-9]`."""
     fate: str
+    """`victim`, `reprieved` (evicting it was considered, but not needed) or `spared` (evicting it would not
+    have helped)."""
     breaks_budget: bool = False
+    """Whether its eviction, where that was considered, violates a PodDisruptionBudget."""
 
 
 class PreemptionCandidate(ExplanationPart, frozen=True, kw_only=True):
-    """A candidate node for a single Pod, and the Pods to evict there. The first candidate is chosen.
-
-    `worse_by` is the first comparison that it loses to the one before it, None for the first.
-    """
+    """A candidate node for a single Pod, and the Pods to evict there. The first candidate is chosen."""
 
     node: str
+    """The name of the node."""
     victims: tuple[str, ...]
+    """The keys of the Pods that would be evicted."""
     broken_budgets: int
+    """How many violations of PodDisruptionBudgets these evictions cause."""
     highest_priority: int
+    """The highest priority among the victims."""
     pods: int
+    """How many Pods would be evicted."""
     worse_by: str | None = None
+    """The first comparison that this node loses to the previous candidate. None for the first node."""
 
 
 class Preemption(ExplanationPart, frozen=True, kw_only=True):
-    """The result of preemption for a refused attempt. `tried`: whether it looked for victims.
-
-    From level 2 on, `units` are the candidates for eviction by importance, and `candidates` the candidate
-    nodes for a single Pod, the best first.
-    """
+    """The result of preemption for a refused attempt."""
 
     tried: bool
+    """Whether preemption looked for victims. It is false if the preemption policy is Never."""
     outcome: str
+    """Kubernetes' text for the result."""
     victims: tuple[str, ...]
+    """The keys of the Pods that must end before the entity fits, the most important first."""
     units: tuple[EvictedUnit, ...] = ()
+    """From level 2 on, the candidates for eviction, the most important first."""
     candidates: tuple[PreemptionCandidate, ...] = ()
+    """From level 2 on, the candidate nodes for a single Pod, the best first."""
 
 
 class Eviction(ExplanationPart, frozen=True, kw_only=True):
-    """The entity `by`, which preempted a Pod or a group, in the attempt at a position.
-
-    `pod` is the key of the member that was evicted last, for a group that runs on without it. From level 2
-    on, `preemption` has the other candidates, and `because` says why this one was evicted. It was
-    `released` if the reason is that its gang has stayed below its minimum.
-    """
+    """The eviction of a Pod or a group."""
 
     by: str
+    """The subject of the entity whose attempt caused the eviction."""
     attempt_position: int
+    """The log position of that attempt."""
     position: int
+    """The log position of the eviction."""
     time: str
+    """The time of the eviction, in RFC 3339."""
     message: str
+    """The message of the evicted Pod's condition DisruptionTarget."""
     pod: str = ""
+    """For a group that runs on without some members, the key of the Pod evicted last. Otherwise empty."""
     because: str = ""
+    """From level 2 on, why these Pods were evicted and no others."""
     preemption: Preemption | None = None
+    """From level 2 on, the result of that preemption, with the other candidates."""
     released: bool | UnsetType = UNSET
+    """True if the reason is that the gang has stayed below its minimum. Otherwise left out."""
 
 
 class Ruling(ExplanationPart, frozen=True, kw_only=True):
     """Why a filter rules a node out."""
 
     filter: str
+    """The name of the filter plugin, such as `NodeResourcesFit`."""
     reason: str
+    """The filter's text, such as `Insufficient cpu`."""
     preemption_may_help: bool
+    """Whether evicting Pods from the node may help."""
 
 
 class FreeRange(ExplanationPart, frozen=True, kw_only=True):
     """The free amount of a resource on nodes: the smallest and the largest."""
 
     name: str
+    """The name of the resource."""
     least: str
+    """The smallest free amount on one of the nodes, as a Kubernetes quantity."""
     most: str
+    """The largest free amount on one of the nodes, as a Kubernetes quantity."""
 
 
 class AlikeNodes(ExplanationPart, frozen=True, kw_only=True):
-    """Nodes with the same filter results; none where the Pod fits. `nodes` are their names, with ranges of
-    numbers: `n[0-9]`."""
+    """Nodes with the same filter results."""
 
     nodes: tuple[str, ...]
+    """The names of the nodes, with ranges of numbers, as in `n[0-9]`."""
     count: int
+    """How many nodes these are."""
     verdict: tuple[Ruling, ...]
+    """Why filters rule these nodes out. Empty if the Pod fits on them."""
     free: tuple[FreeRange, ...]
+    """What is free on these nodes of each resource that the Pod requests."""
 
 
 class ScoredNode(ExplanationPart, frozen=True, kw_only=True):
-    """A node on which a Pod fits, with its scores by plugin, without weights, and the weighted total."""
+    """A node on which a Pod fits, with its scores."""
 
     node: str
+    """The name of the node."""
     scores: dict[str, int]
+    """The scores by plugin, without weights."""
     total: int
+    """The weighted sum of the scores."""
 
 
 class NodeVerdict(ExplanationPart, frozen=True, kw_only=True):
-    """The filter results and scores of one node. A node that is ruled out has no `scores` and `total`."""
+    """The filter results and scores of one node."""
 
     node: str
+    """The name of the node."""
     verdict: tuple[Ruling, ...]
+    """Why filters rule the node out. Empty if the Pod fits on it."""
     free: dict[str, str]
+    """What is free of each resource that the Pod requests, as Kubernetes quantities."""
     scores: dict[str, int] | None = None
+    """The scores by plugin, without weights. None if the node is ruled out."""
     total: int | None = None
+    """The weighted sum of the scores. None if the node is ruled out."""
 
 
 class NodeOverview(ExplanationPart, frozen=True, kw_only=True):
-    """The nodes as they were when `pod` was tried, computed again.
-
-    `where` is the domain in which it was tried. `chosen` is the node it got or would have got, `nomination`
-    says that it was nominated there. `weights` are those of the score plugins. `nodes` has every node, at
-    level 3 only.
-    """
+    """The nodes as they were when a Pod was tried, computed again."""
 
     pod: str
+    """The name of the Pod."""
     requests: dict[str, str]
+    """By resource, what the Pod requests, as a Kubernetes quantity."""
     where: str | None
+    """The topology domain in which the Pod was tried, or None."""
     total_nodes: int
+    """How many nodes were tried."""
     chosen: ScoredNode | None
+    """The node that the Pod got or would have got. None if it got no node."""
     by: str | None
+    """How the node was chosen: by its `score`, or by the Pod's `nomination`. None without `chosen`."""
     second_best: ScoredNode | None
+    """The node with the highest total among the other nodes on which the Pod fits, or None."""
     alike: tuple[AlikeNodes, ...]
+    """The nodes grouped by filter results: first those on which the Pod fits, then the larger groups."""
     weights: dict[str, int]
+    """The weight of each score plugin."""
     nodes: tuple[NodeVerdict, ...] = ()
+    """At level 3, every node by itself."""
 
 
 class Gate(ExplanationPart, frozen=True, kw_only=True):
-    """Why an entity is not in the queue: the plugin and its text."""
+    """Why an entity is not in the queue."""
 
     plugin: str
+    """The name of the plugin that keeps the entity out, such as `SchedulingGates`."""
     text: str
+    """The plugin's message."""
 
 
 class Holder(ExplanationPart, frozen=True, kw_only=True):
-    """Running Pods which use what the object lacks: `amount` of `resource`, on `nodes` nodes.
-
-    They are those of a gang, or of single Pods with the same owner. `object` is the subject of the gang or of
-    the first Pod, `workload` that of the owner, such as `Job/default/llama`, None if they have none. `since`
-    is when the first of them started.
-    """
+    """Running Pods which use what the object lacks: those of a gang, or of one owner."""
 
     object: str
+    """The subject of the gang, or of the first Pod."""
     workload: str | None
+    """The subject of their owner, such as `Job/default/llama`. None if they have no known owner."""
     priority: int
+    """The highest priority among these Pods."""
     pods: int
+    """How many Pods these are."""
     nodes: int
+    """On how many nodes they run, of the nodes that the object could use."""
     resource: str
+    """The name of the resource that the object lacks."""
     amount: str
+    """What these Pods request of that resource together, as a Kubernetes quantity."""
     since: str
+    """When the first of these Pods got its node, in RFC 3339."""
 
 
 class Overtaker(ExplanationPart, frozen=True, kw_only=True):
-    """Pods that were `created` after the object began to wait, and `started` before it.
-
-    `object`, `workload` and `pods` are as for a Holder. Pods that have ended count, too.
-    """
+    """Pods that were created after the object began to wait, and started before it."""
 
     object: str
+    """The subject of the gang, or of the first Pod."""
     workload: str | None
+    """The subject of their owner, such as `Job/default/llama`. None if they have no known owner."""
     priority: int
+    """The highest priority among these Pods."""
     pods: int
+    """How many Pods these are, including Pods that have ended."""
     created: str
+    """When the first of these Pods was created, in RFC 3339."""
     started: str
+    """When the first of these Pods got its node, in RFC 3339."""
 
 
 class EntityAhead(ExplanationPart, frozen=True, kw_only=True):
-    """An entity that is tried before this one, and the comparison that decides this."""
+    """An entity that is tried before the explained entity."""
 
     entity: str
+    """The subject of the entity that is tried first."""
     because: str
+    """The comparison that decides the order, in words."""
 
 
 class QueuePlace(ExplanationPart, frozen=True, kw_only=True):
-    """The place in the active queue, 1 for the next one, of `length`; `ahead` has the first few."""
+    """A place in the active queue."""
 
     place: int
+    """The place in the queue, 1 for the entity that is tried next."""
     length: int
+    """How many entities the active queue has."""
     ahead: tuple[EntityAhead, ...]
+    """The first few entities that are tried earlier."""
 
 
 class OnNode(ExplanationPart, frozen=True, kw_only=True):
-    """Pods on a node, by name; in the explanation of a node, with their namespace. `gone`: the node was
-    deleted, but its Pods count until they are deleted."""
+    """Pods on a node."""
 
     node: str
+    """The name of the node."""
     pods: tuple[str, ...]
+    """The names of the Pods. In the explanation of a node, their keys, `namespace/name`."""
     gone: bool = False
+    """Whether the node was deleted. Its Pods count until they are deleted."""
 
 
 class Capacity(ExplanationPart, frozen=True, kw_only=True):
-    """A resource of a node: allocatable, used and free."""
+    """A resource of a node."""
 
     name: str
+    """The name of the resource."""
     allocatable: str
+    """What the node offers, as a Kubernetes quantity."""
     used: str
+    """What the Pods on the node request, as a Kubernetes quantity."""
     free: str
+    """`allocatable` minus `used`, and at least 0."""
 
 
 class PodPlacement(ExplanationPart, frozen=True, kw_only=True):
-    """A Pod, by name, and a node on which it fits."""
+    """A Pod, and a node on which it fits."""
 
     pod: str
+    """The name of the Pod."""
     node: str
+    """The name of the node."""
 
 
 class Explained(Protocol):

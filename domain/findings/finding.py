@@ -71,12 +71,16 @@ class Quoted(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """The job `subject` loses `pods` on nodes. They have `gpus`, and have run for `run_seconds` in sum."""
+    """What a job loses by a remedy."""
 
     subject: str
+    """The subject of the job, `Kind/namespace/name`."""
     pods: int
+    """How many of its Pods on nodes are stopped."""
     gpus: int
+    """How many GPUs these Pods request together."""
     run_seconds: int
+    """How long these Pods have run, in seconds, added up."""
 
 
 WAIT_FOR_RETRY: Final = "waitForRetry"

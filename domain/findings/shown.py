@@ -11,38 +11,52 @@ from ganger.domain.kube.times import rfc3339
 
 
 class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
-    """What another program said, in its own words. `since` is empty if it gave no time."""
+    """What another program said, in its own words."""
 
     by: str
+    """The name of the program."""
     reason: str
+    """The reason that the program gave."""
     message: str
+    """The message of the program. A very long message is cut."""
     since: str
+    """When the program first said so, in RFC 3339. Empty if it gave no time."""
 
 
 class ShownWarning(ShownQuote, frozen=True, kw_only=True):
-    """An Event, a failed condition or an eviction of the subjects in `objects`. It was said `last` then."""
+    """A Kubernetes Event, a failed condition or an eviction."""
 
     objects: tuple[str, ...]
+    """The subjects of the objects about which the same was said."""
     last: str
+    """When the program last said so, in RFC 3339. Empty if it gave no time."""
 
 
 class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
-    """A Finding in words. `text` is `summary` and `clauses` as one sentence; `objects` are subjects.
-
-    It `repeats` what another finding says more exactly.
-    """
+    """A finding in words: what keeps a job from starting at one stage of its way."""
 
     stage: Stage
+    """The stage of the job's way that the finding is about."""
     code: str
+    """The name of the cause for programs, such as `scheduling.resources`."""
     status: Effect
+    """What the finding means for the job."""
     text: str
+    """`summary` and `clauses` as one sentence."""
     summary: str
+    """The finding in a few words."""
     clauses: tuple[str, ...]
+    """The details, one fact in each clause."""
     objects: tuple[str, ...]
+    """The subjects of the objects that the finding names, as far as the reader may see them."""
     said: ShownQuote | None
+    """What another program said about this cause, or None."""
     agrees: bool | None
+    """Whether ganger finds the same cause as the program in `said`. None if either cannot tell."""
     repeats: bool = False
+    """Whether another finding says the same more exactly."""
     topic: Topic | msgspec.UnsetType = msgspec.UNSET
+    """Marks a finding that is no cause, such as a `note`. Left out for a cause."""
 
     @property
     def details(self) -> str:
@@ -51,15 +65,22 @@ class ShownFinding(msgspec.Struct, Coded, frozen=True, kw_only=True):
 
 
 class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """A job and its Pods. `wanted` are those that it wants now; None if its object was not read."""
+    """A job and the numbers of its Pods."""
 
     kind: str
+    """The kind of the job, such as `Job`, or that of a group or a Pod that nothing owns."""
     namespace: str
+    """The namespace of the job."""
     name: str
+    """The name of the job."""
     wanted: int | None
+    """How many Pods the job wants now. None if its object was not read."""
     created: int
+    """How many of its Pods exist and have not ended."""
     bound: int
+    """How many of its Pods have a node and have not ended."""
     running: int
+    """How many of the bound Pods run, with no failing container."""
 
     @property
     def subject(self) -> str:
@@ -67,15 +88,16 @@ class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
-    """What Kueue would do with a Workload now: `admitted`, `preempts` or `waits`.
-
-    `flavors` and `counts` are by pod set. `victims` are the subjects that the reader may see.
-    """
+    """What Kueue would do with a Workload now."""
 
     outcome: str
+    """`admitted`, `preempts` or `waits`."""
     flavors: dict[str, dict[str, str]]
+    """By pod set and resource, the flavor that the Workload would get."""
     counts: dict[str, int]
+    """By pod set, how many Pods would be admitted."""
     victims: tuple[str, ...]
+    """The subjects of the Workloads that would be preempted, as far as the reader may see them."""
 
 
 def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:

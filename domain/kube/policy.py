@@ -19,15 +19,22 @@ MILLION: Final = 1_000_000
 
 
 class GpuPolicy(Setting, frozen=True, kw_only=True):
-    """Durations are in microseconds. None is `never`, which turns the rule off."""
+    """The settings of the policy `gpu`. A duration of None is `never`, which turns the rule off."""
 
     gpu_resources: tuple[str, ...] = ()
     """What also counts as GPUs: a name with a slash is a resource, any other name is a DeviceClass."""
     hold_after_us: int | None = 12 * 3600 * SECOND
+    """How long a gang waits before it can reserve nodes, in microseconds. None is `never`."""
     hold_factor_millionths: int = 4 * MILLION
+    """`holdFactor` in millionths. To reserve nodes, a gang must have waited so many times as long as the
+    nodes are expected to stay busy; 0 sets no limit."""
     hold_for_lost_member_us: int | None = 120 * SECOND
+    """How long the capacity of a lost Pod is kept for its replacement, in microseconds. None is `never`."""
     order: str = FAIR
+    """The order of waiting jobs of equal priority: `fair`, `smallest` or `oldest`."""
     release_short_gang_after_us: int | None = None
+    """How long a gang can stay below its minimum before its Pods are evicted for another gang, in
+    microseconds. None is `never`."""
 
     @property
     def hold_factor(self) -> Fraction:

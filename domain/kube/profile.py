@@ -25,69 +25,91 @@ class Weights(Setting, frozen=True, kw_only=True):
     """The weight of each score; 0 if it is off. Source: kube-scheduler 1.37, default profile."""
 
     balanced_allocation: int = 1
+    """The weight of NodeResourcesBalancedAllocation."""
     dynamic_resources: int = 2
+    """The weight of DynamicResources."""
     image_locality: int = 1
+    """The weight of ImageLocality."""
     inter_pod_affinity: int = 2
+    """The weight of InterPodAffinity."""
     node_affinity: int = 2
+    """The weight of NodeAffinity."""
     node_resources_fit: int = 1
+    """The weight of NodeResourcesFit."""
     pod_topology_spread: int = 2
+    """The weight of PodTopologySpread."""
     taint_toleration: int = 3
+    """The weight of TaintToleration."""
     volume_binding: int = 1
+    """The weight of VolumeBinding."""
 
 
 class ScoredResource(Setting, frozen=True):
     """A resource that NodeResourcesFit scores, and its weight."""
 
     name: str
+    """The name of the resource, such as `cpu`."""
     weight: int = 1
+    """The weight of the resource in the score."""
 
 
 class CurvePoint(Setting, frozen=True, kw_only=True):
-    """A point of the curve of RequestedToCapacityRatio: `score` 0 to 10, `utilization` in percent."""
+    """A point of the curve of RequestedToCapacityRatio."""
 
     score: int
+    """The score at this utilization, from 0 to 10."""
     utilization: int
+    """The requested share of a resource, in percent."""
 
 
 class DefaultConstraint(Setting, frozen=True, kw_only=True):
     """A spread constraint for Pods without any that belong to a Service, a ReplicaSet or a StatefulSet."""
 
     max_skew: int
+    """By how many Pods the domains may differ."""
     topology_key: str
+    """The node label whose values are the domains."""
     when_unsatisfiable: str
+    """`DoNotSchedule` or `ScheduleAnyway`."""
 
 
 class AddedScore(Setting, frozen=True):
     """A score of another package, and what a point of it counts in the total."""
 
     name: str
+    """The name of the score plugin."""
     weight: int = 1
+    """What a point of this score counts in the total."""
 
 
 CPU_AND_MEMORY = (ScoredResource(CPU), ScoredResource(MEMORY))
 
 
 class Profile(Setting, frozen=True, kw_only=True):
-    """How one scheduler chooses nodes.
-
-    `added_filters` and `added_scores` are those of other packages, by name. `disabled_filters` are in the
-    order of the default profile. `strategy` is how NodeResourcesFit scores `resources`, with `curve` for
-    RequestedToCapacityRatio. `default_constraints` are only stored: there are no Services and ReplicaSets.
-
-    `unranked` is never stored. The policy `gpu` adds its score to a profile, and keeps the `weights` there.
-    """
+    """How one scheduler chooses nodes."""
 
     added_filters: tuple[str, ...] = ()
+    """The names of the filters of other packages."""
     added_scores: tuple[AddedScore, ...] = ()
+    """The scores of other packages."""
     curve: tuple[CurvePoint, ...] = ()
+    """The curve by which the strategy RequestedToCapacityRatio scores."""
     default_constraints: tuple[DefaultConstraint, ...] = ()
+    """The default constraints of PodTopologySpread. They are only stored, and are not applied."""
     defaulting_type: str = "System"
+    """The `defaultingType` of PodTopologySpread: `System` or `List`."""
     disabled_filters: tuple[str, ...] = ()
+    """The names of the filters that are off, in the order of the default profile."""
     hard_pod_affinity_weight: int = 1
+    """What the required affinity of a running Pod counts in InterPodAffinity's score."""
     resources: tuple[ScoredResource, ...] = CPU_AND_MEMORY
+    """The resources that NodeResourcesFit scores."""
     strategy: str = LEAST_ALLOCATED
+    """How NodeResourcesFit scores: `LeastAllocated`, `MostAllocated` or `RequestedToCapacityRatio`."""
     unranked: Weights | None = None
+    """Never stored. The policy `gpu` adds its score to a profile, and keeps the former `weights` here."""
     weights: Weights = Weights()
+    """The weight of each score plugin."""
 
     @property
     def packs_gpus(self) -> bool:

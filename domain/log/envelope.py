@@ -27,22 +27,31 @@ class Draft(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Envelope(msgspec.Struct, frozen=True, kw_only=True, rename={"kind": "type"}):
-    """An event as a line of the log: `at` in microseconds since 1970, `cause` the position of what led to it.
+    """An event as a line of the log, in the schema version in which it was written.
 
-    `batch` is the position of the first event that was appended with it; `index` counts from 0 within the
-    batch. Fields stand in the order of the line.
+    The fields stand in the order of the line.
     """
 
     actor: str
+    """What appended the event, such as `apply` or `user:NAME`."""
     at: int
+    """When the event was appended, in microseconds since 1970. It never decreases along the log."""
     batch: int
+    """The position of the first of the events that were appended together with this event."""
     cause: int | None = None
+    """The position of the event that led to this event, or None."""
     index: int
+    """The place of the event in its batch, counted from 0."""
     payload: msgspec.Raw
+    """What happened. A field that has its default value is left out."""
     position: int
+    """The number of the event in the log: 1, 2, 3 and so on, without gaps."""
     subjects: tuple[str, ...]
+    """The objects that the event is about, sorted: `Kind/namespace/name` or `Kind/name`."""
     kind: str
+    """The type of the event. It decides which fields the payload has."""
     version: int
+    """The schema version of the payload. An older version lacks the fields that were added later."""
 
 
 _decode_envelope = msgspec.json.Decoder(Envelope).decode

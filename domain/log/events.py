@@ -23,44 +23,52 @@ class Fact(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=F
 
 
 class Deletion(Fact, frozen=True, kw_only=True):
-    """A deletion that was requested at `at` (microseconds); `grace` is in seconds."""
+    """A request to delete an object."""
 
     at: int
+    """When the deletion was requested, in microseconds since 1970."""
     grace: int
+    """The grace period, in seconds."""
 
 
 class Wait(Fact, frozen=True, kw_only=True):
-    """A pending Pod of a real cluster has waited `since` a time (microseconds), by what the cluster tells.
-
-    `ungated` says that it had gates until then, or may have had. If Kueue has admitted it, `since` is the
-    creation of its Workload, and `admitted` is since when the Pod itself could be tried.
-    """
+    """Since when a pending Pod of a real cluster has waited, by what the cluster tells."""
 
     admitted: int | None = None
+    """If Kueue has admitted the Pod: since when the Pod could be tried, in microseconds since 1970."""
     since: int
+    """When the wait began, in microseconds since 1970. With `admitted`, when its Workload was created."""
     ungated: bool = False
+    """Whether the Pod had scheduling gates until then, or may have had."""
 
 
 class Added(Fact, frozen=True, kw_only=True):
-    """An object was created. `key` is `namespace/name`, or `name` for a cluster-wide kind."""
+    """An object was created."""
 
     key: str
+    """The key of the object: `namespace/name`, or `name` for a cluster-wide kind."""
     object: msgspec.Raw
+    """The whole manifest after admission. The log of a real cluster may keep only some fields."""
 
 
 class Updated(Fact, frozen=True, kw_only=True):
     """An object was replaced by `object`, or only marked for deletion."""
 
     deletion: Deletion | None = None
+    """Set if the object was marked for deletion."""
     key: str
+    """The key of the object: `namespace/name`, or `name` for a cluster-wide kind."""
     object: msgspec.Raw | UnsetType = UNSET
+    """The new manifest. It is left out if the object was only marked for deletion."""
 
 
 class Deleted(Fact, frozen=True, kw_only=True):
     """An object was deleted."""
 
     key: str
+    """The key of the object: `namespace/name`, or `name` for a cluster-wide kind."""
     uid: str
+    """The uid of the deleted object."""
 
 
 class NodeAdded(Added, frozen=True):
@@ -79,35 +87,49 @@ class PodAdded(Fact, frozen=True, kw_only=True):
     """A Pod was created, pending or already bound to `node`."""
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     key: str
+    """The key of the Pod, `namespace/name`."""
     node: str | None = None
+    """The name of the node, if the Pod is bound already."""
     object: msgspec.Raw
+    """The whole manifest after admission. The log of a real cluster may keep only some fields."""
     wait: Wait | None = None
+    """Since when the Pod has waited. Only `ganger schedule` writes it, for its pending Pods."""
 
 
 class PodUpdated(Fact, frozen=True, kw_only=True):
-    """A Pod changed: its whole `object`, or its `status` alone, or a deletion began.
-
-    `spared` says that its eviction was called off before a real cluster had deleted it. A `wait` comes alone.
-    """
+    """A Pod changed: its whole `object`, or its `status` alone, or a deletion began."""
 
     deletion: Deletion | None = None
+    """Set if the deletion of the Pod began."""
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     key: str
+    """The key of the Pod, `namespace/name`."""
     node: str | None = None
+    """The name of the Pod's node, if it is bound."""
     object: msgspec.Raw | UnsetType = UNSET
+    """The new manifest, if the manifest changed."""
     spared: bool = False
+    """Whether the Pod's eviction was called off before a real cluster had deleted the Pod."""
     status: msgspec.Raw | UnsetType = UNSET
+    """The new `status` of the Pod, if only the status changed."""
     wait: Wait | None = None
+    """Since when the Pod has waited. An event with this field has no other change."""
 
 
 class PodDeleted(Fact, frozen=True, kw_only=True):
     """A Pod was deleted."""
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     key: str
+    """The key of the Pod, `namespace/name`."""
     node: str | None = None
+    """The name of the node that the Pod was bound to, if any."""
     uid: str
+    """The uid of the Pod."""
 
 
 class PodGroupAdded(Added, frozen=True):
@@ -327,22 +349,24 @@ class DeviceTaintRuleDeleted(Deleted, frozen=True):
 
 
 class SchedulerConfigured(Fact, frozen=True, kw_only=True):
-    """The scheduler's settings from here on.
-
-    `retry` is `onChange` (a refused entity is retried after a change that could help it) or `byClock` (after
-    each backoff, as kube-scheduler 1.37 does). `profiles` are those of `scheduler_names`, in the same order;
-    if there are fewer, the other names have the default profile. `siblings` is `greedy` (each group of a
-    composite gets all that fits, as in kube-scheduler) or `lean` (each gets its minimum first). `gpu` has
-    the settings of that policy; without them, the policy is `kube-scheduler`.
-    """
+    """The scheduler's settings from here on."""
 
     gpu: GpuPolicy | None = None
+    """The settings of the policy `gpu`. Without them, the policy is `kube-scheduler`."""
     initial_backoff_us: int = 1_000_000
+    """The backoff after the first failed attempt, in microseconds."""
     max_backoff_us: int = 10_000_000
+    """The longest backoff, in microseconds."""
     profiles: tuple[Profile, ...] = ()
+    """The profiles of `scheduler_names`, in the same order. Further names have the default profile."""
     retry: str = "onChange"
+    """When a refused entity is tried again: `onChange` (after a change that could help it) or `byClock`
+    (after each backoff, as kube-scheduler 1.37 does)."""
     scheduler_names: tuple[str, ...] = (DEFAULT_SCHEDULER,)
+    """The values of `spec.schedulerName` whose Pods ganger schedules."""
     siblings: str = "greedy"
+    """How the groups of a composite are placed: `greedy` (each group gets all that fits, as in
+    kube-scheduler) or `lean` (each group gets its minimum first)."""
 
     @property
     def policy(self) -> str:
@@ -378,106 +402,140 @@ class BindingFailed(Fact, frozen=True, kw_only=True):
     """A Pod is pending again: a live cluster refused to bind it, or its volumes or devices did not come."""
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     message: str
+    """Why the binding failed."""
     node: str
+    """The name of the node that was chosen for the Pod."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
     uid: str
+    """The uid of the Pod."""
 
 
 class NodeReason(Fact, frozen=True, kw_only=True):
-    """`count` nodes were ruled out by `filter` for `reason`; `examples` are the first by name."""
+    """One reason for which a filter ruled out nodes."""
 
     count: int
+    """How many nodes were ruled out for this reason."""
     examples: tuple[str, ...]
+    """The names of the first three of these nodes, by name."""
     filter: str
+    """The name of the filter plugin, such as `NodeResourcesFit`."""
     preemption_may_help: bool
+    """Whether evicting Pods may help on at least one of these nodes."""
     reason: str
+    """The filter's text, such as `Insufficient cpu`."""
 
 
 class ResourceFinding(Fact, frozen=True, kw_only=True):
-    """How much of a resource was requested, and how much was free then (base units)."""
+    """How much of a resource was requested, and how much was free then.
+
+    Amounts are in base units: millicores, bytes or counts. An amount above 64 bits is a text.
+    """
 
     asked: Amount
+    """What one Pod requests, in base units."""
     free_in_cluster: Amount
+    """What was free on all nodes that were tried together, in base units."""
     free_on_best_node: Amount
+    """The most that was free on one node, in base units."""
     name: str
+    """The name of the resource, such as `nvidia.com/gpu`."""
 
 
 class ShapeFinding(Fact, frozen=True, kw_only=True):
-    """Why Pods of one shape fit on no node: `message` is Kubernetes' text for them.
+    """Why Pods of one shape fit on no node.
 
-    `pods` are those that did not fit; `total` is the number of nodes. The numbers are those of the moment
-    when the first of them was tried, with the Pods that the cycle had placed by then.
+    The numbers are those of the moment when the first of them was tried, with the Pods that the cycle had
+    placed by then.
     """
 
     message: str
+    """Kubernetes' text for these Pods."""
     nodes: tuple[NodeReason, ...]
+    """The reasons for which nodes were ruled out, in the order of the filters."""
     pods: tuple[str, ...]
+    """The keys of the Pods that did not fit."""
     requests: tuple[tuple[str, Amount], ...]
+    """What one Pod requests: pairs of a resource and an amount in base units."""
     resources: tuple[ResourceFinding, ...]
+    """For each requested resource, how much was free."""
     total: int
+    """How many nodes were tried."""
 
 
 class PlacementFinding(Fact, frozen=True, kw_only=True):
-    """Why a group with a topology constraint does not fit in `domain`, which has `nodes` nodes.
-
-    `scheduled` is how many of its members (of a composite: children) fit there, with those that run already.
-    `reason` is what most nodes say about the first member that does not fit (in a composite: of the PodGroup
-    that decided), or the text of the group. If that is a resource, `asked` is the request of as many members
-    as the group needs, and `free` is what is free on all nodes of the domain (base units).
-    """
+    """Why a group with a topology constraint does not fit in one domain."""
 
     asked: Amount = 0
+    """What as many members as the group needs request of `resource`, in base units."""
     domain: str
+    """The value of the group's topology label on the nodes of the domain."""
     free: Amount = 0
+    """What is free of `resource` on all nodes of the domain, in base units."""
     nodes: int
+    """How many nodes the domain has."""
     reason: str
+    """What most nodes say about the first member that does not fit (in a composite: of the PodGroup that
+    decided), or the text of the group."""
     resource: str = ""
+    """The name of the missing resource, if `reason` is about a resource."""
     scheduled: int = 0
+    """How many members (of a composite: child groups) fit there, with those that run already."""
 
 
 class GroupFinding(Fact, frozen=True, kw_only=True):
-    """What an attempt found for one group of the tree; `parent` is the subject of the one above.
+    """What an attempt found for one group of the tree.
 
-    - `status` is `Success`, `Unschedulable` or `Error`. `message` is the text of its condition. `text` is the
-      same without that of preemption; members that were not tried have it in their condition.
-    - `fitted` are members that fitted although the group was refused, `untried` those that were not tried.
-      `placed` counts all that fitted.
-    - `scheduled` and `remaining` are the numbers of the last quorum check (KEP-4671), `created` is the number
-      of all members. Of a composite, they count its child groups (KEP-6012).
-    - `domain` is the value of the label `topology_key` on the chosen nodes. If the group fits in no domain,
-      it is the one that `message` is about, and `placements` has all that were tried (KEP-5732).
-    - `refused_with` is the subject of the group above from which it has its status; None if that is its own.
+    The members of a PodGroup are Pods (KEP-4671). Those of a composite are its child groups (KEP-6012).
     """
 
     created: int
+    """How many members the group has."""
     domain: str | None = None
+    """The value of the label `topology_key` on the chosen nodes. If the group fits in no domain, the domain
+    that `message` is about."""
     fitted: tuple[str, ...] = ()
+    """The keys of the Pods that fitted although the group itself was refused."""
     group: str
+    """The subject of the group, such as `PodGroup/default/train`."""
     message: str = ""
+    """The text of the group's condition."""
     minimum: int
+    """How many members the group needs to start."""
     parent: str | None = None
+    """The subject of the group above. The root has no parent."""
     placed: int = 0
+    """How many Pods fitted."""
     placements: tuple[PlacementFinding, ...] = ()
+    """If the group fits in no topology domain, all domains that were tried (KEP-5732)."""
     policy: str
+    """The scheduling policy of the group: `gang` or `basic`."""
     refused_with: str | None = None
+    """The subject of the ancestor whose refusal or error this group shares, if any."""
     remaining: int = 0
+    """How many members were not yet tried at the last quorum check."""
     scheduled: int = 0
+    """How many members ran or fitted at the last quorum check."""
     status: str
+    """`Success`, `Unschedulable` or `Error`."""
     text: str = ""
+    """`message` without the result of preemption. Untried members have it in their condition."""
     topology_key: str | None = None
+    """The node label of the group's topology constraint, if it has a constraint."""
     untried: tuple[str, ...] = ()
+    """The keys of the Pods that were not tried, or lost their nodes when an ancestor was refused."""
 
 
 class PreemptionFinding(Fact, frozen=True, kw_only=True):
-    """What preemption found for a refused entity; `message` is Kubernetes' text for it.
-
-    `answer` is `victims` (it evicts Pods), `ongoing` (it waits for Pods that were evicted before), `none` (no
-    eviction would help) or `never` (its preemption policy is Never).
-    """
+    """What preemption found for a refused entity."""
 
     answer: str
+    """`victims` (it evicts Pods), `ongoing` (it waits for Pods that were evicted before), `none` (no eviction
+    would help) or `never` (the preemption policy is Never)."""
     message: str
+    """Kubernetes' text for the result."""
 
 
 FILTER_FAILED = "filter"
@@ -486,44 +544,53 @@ FILTER_FAILED = "filter"
 class GroupAttempted(Fact, frozen=True, kw_only=True):
     """One run of the scheduling cycle for one entity, and what it found; the first event of its batch.
 
-    - `entity` is the subject of a single Pod, or of the root of a group tree.
-    - `snapshot` is the position of the State that it decided on, `at` the time (microseconds). These two are
-      enough to make the decision again.
-    - `outcome` is `scheduled`, `unschedulable`, `error` or `waitingOnPreemption`: refused, but it fits once
-      `victims` (Pods, the most important first) have ended.
-    - `same_as` is the position of an earlier attempt with exactly the same findings, which then are only
-      there.
-    - `skipped` are members that are being deleted.
-    - `lean` is whether each PodGroup of the tree got its minimum before any got more.
-    - `preemption` is missing if preemption was not tried, for example if there is no node.
-    - `fault` is the rule that the tree breaks if the outcome is `error`: `levels`, `groupPriority`,
-      `groupPreemptionPolicy`, `schedulerName`, `priority`, `preemptionPolicy`, `noDomain` or
-      `severalDomains`. It is `filter` if a filter failed, for example on a selector of devices.
+    `snapshot` and `at` are enough to make the decision again.
     """
 
     at: int
+    """The time of the decision, in microseconds since 1970."""
     entity: str
+    """The subject of what was tried: a single Pod, or the root of a group tree."""
     fault: str | None = None
+    """If the outcome is `error`, the rule that the tree breaks: `levels`, `groupPriority`,
+    `groupPreemptionPolicy`, `schedulerName`, `priority`, `preemptionPolicy`, `noDomain` or `severalDomains`.
+    It is `filter` if a filter failed, for example on a selector of devices."""
     groups: tuple[GroupFinding, ...] = ()
+    """A finding for each group of the tree, parents first."""
     lean: bool = False
+    """Whether each PodGroup of the tree got its minimum before any PodGroup got more."""
     number: int
+    """Which attempt of the waiting entity this is, counted from 1."""
     outcome: str
+    """`scheduled`, `unschedulable`, `error` or `waitingOnPreemption`. The last value means that the entity
+    was refused, but fits once `victims` have ended."""
     preemption: PreemptionFinding | None = None
+    """The result of preemption. It is left out if that was not tried, for example without nodes."""
     same_as: int | None = None
+    """The position of an earlier attempt with exactly the same findings. Only that attempt has them."""
     scheduler: str
+    """The program that decided, as in `ganger VERSION, rules N`."""
     shapes: tuple[ShapeFinding, ...] = ()
+    """A finding for each kind of Pod that fits on no node."""
     skipped: tuple[str, ...] = ()
+    """The keys of the members that were skipped because they are being deleted."""
     snapshot: int
+    """The position of the log whose state the decision is based on."""
     victims: tuple[str, ...] = ()
+    """The keys of the Pods that must end before the entity fits, the most important first."""
 
 
 class PodBound(Fact, frozen=True, kw_only=True):
     """A Pod was bound to `node`. Comes after the GroupAttempted of its batch."""
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     node: str
+    """The name of the node."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
     uid: str
+    """The uid of the Pod."""
 
 
 class PodAssumed(Fact, frozen=True, kw_only=True):
@@ -533,9 +600,13 @@ class PodAssumed(Fact, frozen=True, kw_only=True):
     """
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     node: str
+    """The name of the node that was chosen for the Pod."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
     uid: str
+    """The uid of the Pod."""
 
 
 class BindingCompleted(PodBound, frozen=True):
@@ -543,32 +614,41 @@ class BindingCompleted(PodBound, frozen=True):
 
 
 class VolumeChosen(Fact, frozen=True, kw_only=True):
-    """The PersistentVolumeClaim `claim` gets the existing `volume`. Without that, one is made for `node`."""
+    """A PersistentVolumeClaim gets an existing volume, or a new volume is made for it."""
 
     claim: str
+    """The key of the PersistentVolumeClaim, `namespace/name`."""
     node: str
+    """The name of the node that was chosen for the claim's Pod."""
     volume: str | None = None
+    """The name of the existing PersistentVolume. Without it, a volume is made for `node`."""
 
 
 class DevicesAllocated(Fact, frozen=True, kw_only=True):
-    """The ResourceClaim `claim` has devices. `allocation` is its `status.allocation`, in canonical JSON."""
+    """A ResourceClaim got devices."""
 
     allocation: msgspec.Raw
+    """The `status.allocation` of the claim."""
     claim: str
+    """The key of the ResourceClaim, `namespace/name`."""
 
 
 class ClaimReserved(Fact, frozen=True, kw_only=True):
-    """The ResourceClaim `claim` is in use by `consumer`, the subject of a Pod or a PodGroup with `uid`."""
+    """A Pod or a PodGroup uses a ResourceClaim."""
 
     claim: str
+    """The key of the ResourceClaim, `namespace/name`."""
     consumer: str
+    """The subject of the Pod or the PodGroup."""
     uid: str
+    """The uid of the consumer."""
 
 
 class DevicesDeallocated(Fact, frozen=True, kw_only=True):
     """The scheduler took the devices from the unused ResourceClaim `claim`, so that it can get others."""
 
     claim: str
+    """The key of the ResourceClaim, `namespace/name`."""
 
 
 ClaimChange: TypeAlias = VolumeChosen | DevicesAllocated | ClaimReserved | DevicesDeallocated
@@ -583,48 +663,63 @@ class PodNominated(Fact, frozen=True, kw_only=True):
     """
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     node: str | None = None
+    """The name of the nominated node. Without it, the nomination was cleared."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
     uid: str
+    """The uid of the Pod."""
 
 
 class PodEvicted(Fact, frozen=True, kw_only=True):
-    """A Pod was evicted for the entity `preemptor`; it ends at most `grace` seconds after `at`.
-
-    `message` is that of its condition DisruptionTarget. It was `released` if the reason is not its priority,
-    but that its gang has stayed below its minimum.
-    """
+    """A Pod was evicted. It ends at most `grace` seconds after `at`."""
 
     at: int
+    """The time of the eviction, in microseconds since 1970."""
     grace: int
+    """The Pod's grace period, in seconds."""
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     message: str
+    """The message of the Pod's condition DisruptionTarget."""
     node: str
+    """The name of the Pod's node."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
     preemptor: str
+    """The subject of the entity whose attempt evicted the Pod."""
     released: bool = False
+    """Whether the reason is that the Pod's gang has stayed below its minimum, not its priority."""
     uid: str
+    """The uid of the Pod."""
 
 
 class HeldRoom(Fact, frozen=True, kw_only=True):
-    """Room on `node` for so many `pods` like the pending `pod`, or like the `followers` that it leads."""
+    """Capacity on one node that is reserved for Pods of one kind."""
 
     followers: bool = False
+    """Whether the capacity is for the followers that `pod` leads, and not for Pods like `pod`."""
     node: str
+    """The name of the node."""
     pod: str
+    """The key of a pending Pod that stands for the kind."""
     pods: int
+    """For how many Pods capacity is reserved on the node."""
 
 
 class NodesHeld(Fact, frozen=True, kw_only=True):
-    """The refused `entity` holds `room`, in place of what it held before. Without any, its hold has ended.
+    """A refused entity reserves capacity, in place of what it reserved before.
 
-    `expected_end` is when the room was then expected to be free (microseconds). Comes after the
-    GroupAttempted of its batch.
+    Comes after the GroupAttempted of its batch.
     """
 
     entity: str
+    """The subject of the entity."""
     expected_end: int | None = None
+    """When the capacity was then expected to be free, in microseconds since 1970."""
     room: tuple[HeldRoom, ...] = ()
+    """The reserved capacity. Without any, the hold has ended."""
 
 
 Keep: TypeAlias = Literal["scheduling", "all"]
@@ -634,21 +729,27 @@ Keep: TypeAlias = Literal["scheduling", "all"]
 class ClusterObserved(Fact, frozen=True, kw_only=True):
     """The log follows a real cluster: the first event of such a log.
 
-    The objects after it were observed there, and taken as it was. `cluster` is the uid of its namespace
-    kube-system, empty where that is not known. `source` says what was read: `objects`, `watch`, `audit` or
-    `api`. `lacks` has sentences about what the source leaves out. `minor` and `minor_from` are its
-    `version`. ganger decides for the Pods whose `schedulerName` is in `schedules`, and with `evicts_others`
-    it may preempt other Pods, too. The event is repeated when one of these four changes.
+    The objects after it were observed there, and taken as it was. The event is repeated when `minor`,
+    `minor_from`, `schedules` or `evicts_others` changes.
     """
 
     cluster: str = ""
+    """The uid of the cluster's namespace kube-system, if it is known."""
     evicts_others: bool = False
+    """Whether ganger may also preempt the Pods of other schedulers."""
     keep: Keep = "scheduling"
+    """What the log keeps of objects: the fields that `scheduling` reads, or `all` that authors wrote."""
     lacks: tuple[str, ...] = ()
+    """Sentences about what the source leaves out."""
     minor: int = 0
+    """The minor version of Kubernetes, such as 36. It is 0 if the version is not known."""
     minor_from: Evidence = "notRecorded"
+    """What shows the version: the API `server`, the `apiVersions` of groups, the `kubelets`, or `none`. With
+    `notRecorded`, the log names no version."""
     schedules: tuple[str, ...] = ()
+    """The values of `spec.schedulerName` for whose Pods ganger decides."""
     source: str
+    """What was read: `objects`, `watch`, `audit` or `api`. Several sources are joined by ` and `."""
 
     @property
     def version(self) -> ClusterVersion:
@@ -676,79 +777,102 @@ class PodPlaced(Fact, frozen=True, kw_only=True):
     """Another scheduler has bound a Pod to `node`, which need not be known."""
 
     group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
     node: str
+    """The name of the node."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
     uid: str
+    """The uid of the Pod."""
 
 
 class VerdictObserved(Fact, frozen=True, kw_only=True):
-    """What another scheduler says of `subject`, a Pod or a group, since a time in microseconds.
-
-    `condition` is the type of the condition that it wrote, or `Event` where it wrote a Kubernetes Event
-    alone; `status`, `reason` and `message` are those of the condition. `attempts` is how often it has said
-    so, 0 where that is not known, and `last` when it did last, if an Event tells. `group` is the PodGroup of
-    a Pod.
-    """
+    """What another scheduler says of a Pod or a group."""
 
     attempts: int = 0
+    """How often the scheduler has said so; 0 if that is not known."""
     condition: str
+    """The type of the condition that it wrote, or `Event` if it wrote only a Kubernetes Event."""
     group: str | None = None
+    """If the subject is a Pod, the key of its PodGroup."""
     last: int | None = None
+    """When it last said so, in microseconds since 1970, if a Kubernetes Event tells."""
     message: str = ""
+    """The message of the condition."""
     reason: str = ""
+    """The reason of the condition."""
     scheduler: str
+    """The name of the scheduler."""
     since: int
+    """Since when it says so, in microseconds since 1970."""
     status: str = "False"
+    """The status of the condition."""
     subject: str
+    """The subject of the Pod or the group."""
     uid: str
+    """The uid of the Pod or the group."""
 
 
 class NotUnderstood(Fact, frozen=True, kw_only=True):
-    """An observed object cannot be read, as `error` says; what was known of it before still counts."""
+    """An observed object cannot be read; what was known of it before still counts."""
 
     error: str
+    """Why the object cannot be read."""
     key: str
+    """The key of the object: `namespace/name`, or `name` for a cluster-wide kind."""
     kind: str
+    """The kind of the object."""
 
 
 class PodAndNode(Fact, frozen=True, kw_only=True):
     """A Pod and a node for it."""
 
     node: str
+    """The name of the node."""
     pod: str
+    """The key of the Pod, `namespace/name`."""
 
 
 class Advised(Fact, frozen=True, kw_only=True):
-    """What ganger finds for an entity of a cluster that another scheduler runs. It changes nothing.
-
-    The fields that GroupAttempted has, too, mean the same. `uid` is that of the entity.
-
-    - `outcome` is never `scheduled`. It can be `wouldStart`, on `places`; `incomplete`, if members or groups
-      are missing; or `wouldNotBind`, if a filter refuses the `binding` that follows `snapshot`. `message` has
-      the reason for the last two.
-    - `agreement` compares it with the other scheduler: `agrees`, `differs` or `notJudged`. `not_judged` names
-      what may decide and ganger does not model.
-    - `listed` is whether the refusal was found in a list, so that the State of its moment is not known.
-    """
+    """What ganger finds for an entity of a cluster that another scheduler runs. It changes nothing."""
 
     agreement: str
+    """How the result compares with the other scheduler's: `agrees`, `differs` or `notJudged`."""
     at: int
+    """The time for which ganger decided, in microseconds since 1970."""
     binding: PodAndNode | None = None
+    """The other scheduler's binding that follows `snapshot`, if a filter of ganger refuses it."""
     entity: str
+    """The subject of a single Pod, or of the root of a group tree."""
     fault: str | None = None
+    """The rule that the tree breaks if the outcome is `error`, as in GroupAttempted."""
     groups: tuple[GroupFinding, ...] = ()
+    """A finding for each group of the tree, parents first."""
     listed: bool = False
+    """Whether the refusal was found in a list, so that the state at its time is not known."""
     message: str = ""
+    """The reason for the outcomes `incomplete` and `wouldNotBind`."""
     not_judged: tuple[str, ...] = ()
+    """What may decide, but ganger has not read or does not model."""
     outcome: str
+    """`wouldStart` (on `places`), `incomplete` (members or groups are missing), `wouldNotBind` (a filter
+    refuses `binding`), or the outcome of a refused attempt. It is never `scheduled`."""
     places: tuple[PodAndNode, ...] = ()
+    """With `wouldStart`, the nodes that the Pods would get."""
     preemption: PreemptionFinding | None = None
+    """The result of preemption, if that was tried."""
     scheduler: str
+    """The program that advised, as in `ganger VERSION, rules N`."""
     shapes: tuple[ShapeFinding, ...] = ()
+    """A finding for each kind of Pod that fits on no node."""
     skipped: tuple[str, ...] = ()
+    """The keys of the members that were skipped because they are being deleted."""
     snapshot: int
+    """The position of the log whose state the advice is based on."""
     uid: str
+    """The uid of the entity."""
     victims: tuple[str, ...] = ()
+    """The keys of the Pods that would have to end before the entity fits."""
 
 
 AGREES, DIFFERS, NOT_JUDGED = "agrees", "differs", "notJudged"
@@ -774,48 +898,56 @@ GapCause: TypeAlias = Literal[
 
 
 class NotWatched(Fact, frozen=True, kw_only=True):
-    """The log did not follow `kinds`, such as `pods`, between two times in microseconds.
-
-    Without `until` the gap lasts: a later event with the same `since` ends it. The changes of that time are
-    in the log with a later time. If they were `lost`, only their result is.
-    """
+    """The log did not follow some kinds for a time. The changes of that time are logged with a later time."""
 
     cause: GapCause
+    """Why the kinds were not followed."""
     kinds: tuple[str, ...]
+    """The resources that were not followed, such as `pods`."""
     lost: bool = False
+    """Whether the changes of that time were lost, so that the log has only their result."""
     since: int
+    """When the gap began, in microseconds since 1970."""
     until: int | None = None
+    """When the gap ended. Without it the gap lasts, until a later event with the same `since` ends it."""
 
 
 class KindListed(Fact, frozen=True, kw_only=True):
-    """An API server has listed all objects of `kind`: those in `namespace`, or all if that is empty.
+    """An API server has listed all objects of a kind. So an object that the log lacks does not exist.
 
-    So one that the log lacks does not exist. Written for volumes and devices, and in a record for Nodes.
+    Written for volumes and devices, and in a record for Nodes.
     """
 
     kind: str
+    """The kind that was listed."""
     namespace: str = ""
+    """The namespace that was listed. It is empty if the list covers the whole cluster."""
 
 
 class ObjectObserved(Fact, frozen=True, kw_only=True):
-    """An object of a kind that ganger only reads is new, or its kept fields have changed.
-
-    `kind` has its API group, as in `Job.batch`. `about` are the other subjects whose history has it.
-    """
+    """An object of a kind that ganger only reads is new, or its kept fields have changed."""
 
     about: tuple[str, ...] = ()
+    """The other subjects whose history has this event, such as the object's owners."""
     key: str
+    """The key of the object: `namespace/name`, or `name` for a cluster-wide kind."""
     kind: str
+    """The kind with its API group, as in `Job.batch`."""
     object: msgspec.Raw
+    """The fields of the object that the log keeps."""
     uid: str
+    """The uid of the object."""
 
 
 class ObjectGone(Fact, frozen=True, kw_only=True):
     """An object of a kind that ganger only reads was deleted, or is not kept any more."""
 
     key: str
+    """The key of the object: `namespace/name`, or `name` for a cluster-wide kind."""
     kind: str
+    """The kind with its API group, as in `Job.batch`."""
     uid: str
+    """The uid of the object."""
 
 
 CLUSTER = "Cluster"

@@ -32,17 +32,21 @@ class LoggedEvent(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class LogItem(msgspec.Struct, frozen=True):
-    """An event and its hash: sha256 of the hash before it and the line of the log, which `event` is."""
+    """An event and its hash."""
 
     hash: str
+    """The SHA-256 of the previous event's hash and this event's line in the log, in hexadecimal."""
     event: LoggedEvent
+    """The event."""
 
 
 class LogPage(msgspec.Struct, frozen=True):
-    """A page of events; `next` is the `after` of the next page, None on the last one."""
+    """A page of events."""
 
     items: list[LogItem]
+    """The events, the oldest first unless the request asks for another order."""
     next: int | None
+    """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
 
 
 def page_of(events: Iterable[StoredEvent]) -> LogPage:

@@ -7,21 +7,26 @@ from ganger.domain.findings.shown import ShownFinding
 
 
 class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
-    """`count` events of one `type` that say the same. `position` and `time` are those of the first.
-
-    A rejection has the `findings` of its moment. They are empty if the log was pruned beyond it.
-    """
+    """One or more events that say the same."""
 
     position: int
+    """The log position of the first event."""
     time: str
+    """The time of the first event, in RFC 3339."""
     type: str
+    """The type of the first event, such as `GroupAttempted`."""
     count: int
+    """How many events the item summarizes."""
     text: str
+    """What happened, in words."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
+    """For a wait or a failure, what `why` finds at that time. Empty if that time was pruned."""
 
 
 class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
-    """A page of a story. `next` is the `after` of the next page, or its `before` if the newest are first."""
+    """A page of a story."""
 
     items: tuple[StoryItem, ...]
+    """The items, the oldest first unless the request asks for another order."""
     next: int | None
+    """The `after` of the next page, or its `before` if the newest are first. None on the last page."""

@@ -36,46 +36,58 @@ result, placements, details of preemption. 3: every node and every score."""
 
 
 class SchedulerVerdict(ExplanationPart, frozen=True, kw_only=True):
-    """What the scheduler `name` of an observed cluster says: `reason` and `message` of its condition."""
+    """What the scheduler of an observed cluster says."""
 
     name: str
+    """The name of the scheduler."""
     reason: str
+    """The reason in its condition."""
     message: str
+    """The message in its condition."""
     since: str
+    """Since when it says so, in RFC 3339."""
 
 
 class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
-    """A change that would help; `proved`: it was tested on a fork.
-
-    `kind` is the kind of change, `subjects` the changed objects. `before` and `after`, in JSON `from` and
-    `to`, are the value that changes. With the change, the Pods with the keys `evicts` are preempted.
-    `commands` would make it. `remains` is what would still keep the job from starting. `loses` and
-    `gains` are about other jobs, and `others` says the same in few words.
-    """
+    """A change that would help."""
 
     change: str
+    """What to do, as an instruction."""
     proved: bool
+    """Whether the change was tested on a copy of the cluster."""
     kind: str
+    """The kind of change for programs, such as `delete`. A combined change joins its kinds by `+`."""
     subjects: tuple[str, ...]
+    """The subjects of the changed objects, as far as the reader may see them."""
     before: str | None = field(default=None, name="from")
+    """The value before the change, if one value changes."""
     after: str | None = field(default=None, name="to")
+    """The value after the change, if one value changes."""
     evicts: tuple[str, ...] = ()
+    """The keys of the Pods that are preempted after the change."""
     commands: tuple[str, ...] = ()
+    """Shell commands that would make the change. Empty for an untested deletion, and if the reader may not
+    see an object of the change."""
     remains: str = ""
+    """What would still keep the job from starting, or empty."""
     loses: tuple[Loss, ...] = ()
+    """The other jobs that the change stops."""
     gains: tuple[str, ...] = ()
+    """The subjects of the other waiting jobs that the change may help."""
     others: str = ""
+    """The effects on other jobs in a few words, or empty."""
 
 
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
-    """ganger judged by the rules of the version `kubernetes`.
-
-    `cluster` is the version of the cluster, None if it is not known. `evidence` says what shows it.
-    """
+    """The version of Kubernetes by whose rules ganger evaluated the object."""
 
     kubernetes: str
+    """The version whose rules were applied, such as `1.37`."""
     cluster: str | None
+    """The version of the cluster, or None if it is not known."""
     evidence: Evidence
+    """What shows the cluster's version: the API `server`, the `apiVersions` of groups, the `kubelets`, or
+    `none`. With `notRecorded`, the log names no version."""
 
     @classmethod
     def of(cls, version: ClusterVersion) -> "AppliedRules":
@@ -84,23 +96,29 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Brief(ExplanationPart, frozen=True, kw_only=True):
-    """The short answer. `note` is one sentence by ganger about the current state.
-
-    `not_watched` has a sentence for each gap of a record that the moment is in: the answer may be wrong.
-    `job` is set if the question was about one. `started` is None where ganger cannot tell. The first of
-    `findings` is the headline. `outlook` says whether waiting can be enough for what has not started.
-    """
+    """The short answer, that of level 0."""
 
     object: ObjectRef
+    """The object that was explained. For a job, its group or Pod; if it has neither, the job itself."""
     at: LogMoment
+    """The point in time that the answer is about."""
     verdict: VerdictKind
+    """The state of the object at the scheduling stage."""
     summary: str = ""
+    """The scheduler's message about the object, or empty."""
     note: str = ""
+    """One sentence by ganger about the current state, or empty."""
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each gap of the record at that time: the answer may be wrong. Left out if there is no
+    gap."""
     job: JobCounts | None = None
+    """The job and the numbers of its Pods. None if the question was about another kind, such as a Pod."""
     started: bool | None = None
+    """Whether the job has started. None if ganger cannot tell."""
     outlook: Outlook | UnsetType = UNSET
+    """Whether waiting can be enough for a job that has not started."""
     findings: tuple[ShownFinding, ...] = ()
+    """The causes, the main cause first."""
     titles: dict[str, str] | UnsetType = UNSET
     """By subject: what the cluster calls the groups that ganger makes of another system's gang."""
 
@@ -116,85 +134,109 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Explanation(Brief, frozen=True, kw_only=True):
-    """The whole answer.
-
-    Queue: `entity` is what waits for the object, such as its group, with the queue state `lane`. It was tried
-    `attempts` times. `next_try` is the earliest time of the next attempt, None if it needs an event;
-    `woken_by` are the events that can cause it.
-
-    Wait: `waiting_since` is when the object was created, None if it does not wait; attempts do not change it.
-    `holders` have what it lacks, on the nodes that it could use, the largest amount first. `overtaken_by`
-    came later and started first there, the last one first. Both have 100 entries at most; `more_holders` and
-    `more_overtakers` count the others. `overtakers_cut_off`: there may be even more, since only the latest
-    part of a long log was read.
-
-    Members: `bound` says on which nodes Pods are, `since` when. In a refused attempt, `fitted` members fit,
-    and `untried` ones were not tried. `group` is the subject of a Pod's group, `tree` its tree of groups.
-
-    Refusal: `cause` is what decided it, `placements` are the topology domains in which the groups did not
-    fit. `lean`: the tree would have started with `siblings: lean`. `proof` is `infeasible` if no placement
-    exists, for the reason `proof_by`, else `notFound`; None if nothing was refused. `missed` is a placement
-    that exists but that the scheduler did not find. `would_help` are changes that would start the object,
-    cheapest first; `would_help_cut_off`: there may be more, among them `would_help_not_tried`. With
-    `plugin_error` there are none: a plugin of another package cannot be used.
-
-    `not_repeated` says why details are missing that need the attempt to be repeated: other rules made it.
-    `looks` is there from level 2 on. `evicted` says which entity preempted the object. `capacity` is that of
-    a node. `before` is the last explanation of a deleted object: for a group, the one after its last attempt.
-
-    Observed clusters: `scheduler` is what the scheduler of the cluster says, and `finding` what ganger finds.
-    `agrees` says whether both refuse the object. It is None if one of them says nothing, or if something may
-    decide that ganger does not judge: `not_judged` names it. `rules` are those that it judged by.
-    `admission` is None for a job that is not Kueue's, and where ganger cannot tell.
-    `warnings` are the current Events, failed conditions and evictions of all its objects, the newest first.
-    """
+    """The whole answer. The fields that belong to a higher level than the requested level are empty."""
 
     entity: str | None = None
+    """The subject of what waits in the queue for the object, such as its group. None if nothing waits."""
     lane: str | None = None
+    """The queue state of `entity`: `active`, `backoff`, `unschedulable`, `gated` or `incomplete`. None if
+    nothing waits, or if another scheduler keeps the queue."""
     attempts: int = 0
+    """How many times the object was tried."""
     next_try: str | None = None
+    """The earliest time of the next attempt, in RFC 3339. None if an event is needed first, or if the time is
+    not known."""
     woken_by: tuple[str, ...] = ()
+    """The types of events that can cause the next attempt. Empty if the attempt is due anyway."""
     waiting_since: str | None = None
+    """Since when the object waits, in RFC 3339; attempts do not change it. None if it does not wait."""
     holders: tuple[Holder, ...] = ()
+    """The Pods that use what the object lacks, on the nodes that it could use. The largest amount is first,
+    and there are at most 100 entries."""
     more_holders: int = 0
+    """How many further entries `holders` leaves out."""
     overtaken_by: tuple[Overtaker, ...] = ()
+    """The Pods that were created later and started first on those nodes. The latest start is first, and there
+    are at most 100 entries."""
     more_overtakers: int = 0
+    """How many further entries `overtaken_by` leaves out."""
     overtakers_cut_off: bool = False
+    """Whether there may be even more overtakers, since only the end of a long log was read."""
     hold: Gate | None = None
+    """What keeps `entity` out of the queue, or None. It is not a reservation of nodes."""
     line: QueuePlace | None = None
+    """The place of `entity` in the active queue. None if it is not there, or if that is not known."""
     quorum: Quorum | None = None
+    """How many members the group needs and has. For a Pod, its group; None without a group."""
     attempt: Attempt | None = None
+    """The attempt that the verdict comes from, or that bound the object. None if there is no attempt."""
     shapes: tuple[Shape, ...] = ()
+    """For each kind of Pod that did not fit, the reasons."""
     fitted: tuple[str, ...] = ()
+    """The names of the Pods that fitted in the refused attempt of the group."""
     untried: tuple[str, ...] = ()
+    """The names of the Pods that were not tried in the refused attempt of the group."""
     group: str | None = None
+    """For a Pod, the subject of its group. Otherwise None."""
     tree: TreeNode | None = None
+    """The whole tree of groups, if the root is a CompositePodGroup. Otherwise None."""
     cause: Cause | None = None
+    """The main cause at the scheduling stage, or None."""
     placements: tuple[Placement, ...] = ()
+    """The topology domains in which the group, or a group above or below it, did not fit."""
     lean: bool = False
+    """Whether the tree would have started with `siblings: lean` in the configuration."""
     preemption: Preemption | None = None
+    """The result of preemption in the refused attempt, or None."""
     evicted: Eviction | None = None
+    """Which entity preempted the object, or None."""
     looks: tuple[NodeOverview, ...] = ()
+    """From level 2 on, the state of the nodes when a Pod was tried."""
     proof: str | None = None
+    """`infeasible` if no placement exists, `notFound` if a placement may exist. None if nothing was refused,
+    or if ganger cannot tell."""
     proof_by: str | None = None
+    """The argument that shows that no placement exists, or None."""
     missed: tuple[PodPlacement, ...] = ()
+    """A placement that exists, but that the scheduler did not find. Otherwise empty."""
     would_help: tuple[HelpfulChange, ...] = ()
+    """The changes that would help the object to start, the least harmful first."""
     would_help_cut_off: bool = False
+    """Whether the search for changes was cut short, so that there may be more."""
     would_help_not_tried: tuple[str, ...] | UnsetType = UNSET
+    """The changes that the search left untried. Left out if it was not cut short."""
     plugin_error: str | UnsetType = UNSET
+    """Why a plugin of another package cannot be used, so that no change can be tested. Otherwise left out."""
     not_repeated: str | UnsetType = UNSET
+    """Says that other rules made the attempt, so that the details for which ganger must repeat it are
+    missing. Otherwise left out."""
     bound: tuple[OnNode, ...] = ()
+    """The Pods of the object that are on nodes, by node. For a node, its Pods."""
     since: str | None = None
+    """When the Pod, or the last member of the group, was bound, in RFC 3339. For a deleted object, when it
+    was deleted; for other kinds, when the object was created. None if there is no such time."""
     phase: str | None = None
+    """For a Pod, its phase, such as `Pending`. Otherwise None."""
     capacity: tuple[Capacity, ...] = ()
+    """For a node, its resources. Otherwise empty."""
     before: Optional["Explanation"] = None
+    """For a deleted object, its last explanation; for a group, that after its last attempt."""
     scheduler: SchedulerVerdict | None = None
+    """What the scheduler of an observed cluster says, or None."""
     agrees: bool | None = None
+    """Whether ganger agrees with that scheduler. None if one of them says nothing, or if something in
+    `not_judged` may decide."""
     not_judged: tuple[str, ...] = ()
+    """What may decide, but ganger has not read or does not model."""
     finding: str = ""
+    """What ganger finds where another scheduler decides, or empty."""
     admission: ShownAdmission | None = None
+    """What Kueue would do now. None for a job that is not Kueue's, and if ganger cannot tell."""
     rules: AppliedRules | UnsetType = UNSET
+    """For an observed cluster, the version of Kubernetes whose rules ganger applied."""
     warnings: tuple[ShownWarning, ...] | UnsetType = UNSET
+    """The current Kubernetes Events, failed conditions and evictions of the job's objects, the newest first.
+    Left out if there are none, or if the job has started."""
 
     @property
     def waits_for_victims(self) -> bool:

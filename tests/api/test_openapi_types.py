@@ -1,0 +1,253 @@
+"""`/openapi.json` has the types and the meanings of what history, why and report send."""
+
+import importlib.util
+import json
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import Any
+
+import msgspec
+import pytest
+import yaml
+import zstandard
+from datamodel_code_generator import DataModelType, InputFileType, generate
+from jsonschema import Draft202012Validator
+from msgspec import inspect as info
+
+from ganger.domain.log.envelope import Draft, canonical
+from ganger.domain.log.events import PAYLOADS, VERSIONS
+from ganger.domain.log.upcasters import draft
+from support.objects.build import START
+from support.objects.two_tenants import simulate
+from support.paths import REPO, TESTS
+from support.running.api_world import BOOK, Api
+from support.running.tokens import bearer, require_tokens
+
+Json = dict[str, Any]
+
+TRAIN = f"{BOOK}/namespaces/default/podgroups/train"
+RELEASED = json.loads((TESTS / "api" / "openapi_names_85183abc.json").read_text())
+"""The operation ids and the names of the schemas in `/openapi.json` of that release."""
+
+
+@pytest.fixture
+def document(api: Api) -> Json:
+    return api.get("/openapi.json")
+
+
+def _faults(document: Json, name: str, value: Any) -> list[str]:
+    """Where `value` is not what the schema `name` says."""
+    schema = {"$ref": f"#/components/schemas/{name}", "components": document["components"]}
+    return [f"{each.json_path}: {each.message}" for each in Draft202012Validator(schema).iter_errors(value)]
+
+
+def _faults_of_events(document: Json, items: list[Json]) -> list[str]:
+    """Each event is compared with the schema that the discriminator names, as a client does."""
+    mapping = document["components"]["schemas"]["Envelope"]["discriminator"]["mapping"]
+    events = (each["event"] for each in items)
+    return [
+        fault for each in events for fault in _faults(document, mapping[each["type"]].split("/")[-1], each)
+    ]
+
+
+def _refuse_train(api: Api) -> None:
+    files = [REPO / "examples" / "quickstart" / f"{name}.yaml" for name in ("nodes", "tune", "train")]
+    api.served.cluster.apply([each for file in files for each in yaml.safe_load_all(file.read_text())])
+    api.settle()
+
+
+def _logged(api: Api, drafts: list[Draft]) -> list[Json]:
+    """The items that the log's route sends for `drafts`."""
+    api.served.cluster.log.append(drafts, at=START)
+    return api.get(f"{BOOK}/log?limit={len(drafts)}")["items"]
+
+
+def _example(of: info.Type, *, is_full: bool) -> Any:
+    """A value of a type. Its structs have all their fields if `is_full`, else only the required fields."""
+    match of:
+        case info.StructType():
+            fields = (each for each in of.fields if is_full or each.required)
+            return of.cls(**{each.name: _example(each.type, is_full=is_full) for each in fields})
+        case info.UnionType():
+            return _example(of.types[0], is_full=is_full)
+        case info.VarTupleType():
+            return (_example(of.item_type, is_full=is_full),)
+        case info.TupleType():
+            return tuple(_example(each, is_full=is_full) for each in of.item_types)
+        case info.LiteralType():
+            return of.values[0]
+    plain = {info.StrType: "a", info.IntType: 7, info.BoolType: True, info.RawType: msgspec.Raw(b'{"a":1}')}
+    return plain[type(of)]
+
+
+def _drafts_of_all_types(*, is_full: bool) -> list[Draft]:
+    return [draft(_example(info.type_info(each), is_full=is_full), actor="t") for each in PAYLOADS.values()]
+
+
+# Events
+
+
+@pytest.mark.parametrize("is_full", [True, False], ids=["all fields", "required fields"])
+def test_events_of_every_type_are_sent_as_described(api: Api, document: Json, is_full: bool) -> None:
+    items = _logged(api, _drafts_of_all_types(is_full=is_full))
+    assert [each["event"]["type"] for each in items] == list(PAYLOADS)
+    assert _faults_of_events(document, items) == []
+
+
+def test_events_of_earlier_versions_are_sent_as_described(api: Api, document: Json) -> None:
+    older = {}
+    for file in sorted((TESTS / "releases").glob("*/*.jsonl.zst")):
+        with zstandard.open(file, "rt") as lines:
+            for event in (row["event"] for row in map(json.loads, lines) if "event" in row):
+                if event["version"] < VERSIONS[event["type"]]:
+                    older[canonical(event["payload"])] = event
+    drafts = [
+        Draft(type=each["type"], version=each["version"], subjects=(), payload=payload, actor="t")
+        for payload, each in older.items()
+    ]
+    items = _logged(api, drafts)
+    assert ("GroupAttempted", 1) in {(each["event"]["type"], each["event"]["version"]) for each in items}
+    assert _faults_of_events(document, items) == []
+
+
+def test_hidden_events_are_sent_as_described(api: Api, document: Json, tmp_path: Path) -> None:
+    require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
+    simulate(api)
+    items = api.get(f"{BOOK}/log?limit=1000", **bearer("ada"))["items"]
+    attempts = [each["event"]["payload"] for each in items if each["event"]["type"] == "GroupAttempted"]
+    assert {bool(each) for each in attempts} == {True, False}
+    assert _faults_of_events(document, items) == []
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"type": "PodBound"}, {"type": "Unknown"}, {"payload": {"at": 1}}, {"position": "1"}],
+    ids=str,
+)
+def test_a_wrong_event_is_not_valid(api: Api, document: Json, change: Json) -> None:
+    _refuse_train(api)
+    event = api.get(f"{TRAIN}/history?type=GroupAttempted")["items"][0]["event"]
+    assert _faults(document, "Envelope", event) == []
+    assert _faults(document, "Envelope", event | change) != []
+
+
+def test_history_why_and_report_are_sent_as_described(api: Api, document: Json) -> None:
+    _refuse_train(api)
+    answers = {
+        f"{TRAIN}/history": "LogPage",
+        f"{TRAIN}/history?view=story": "StoryPage",
+        f"{TRAIN}/why?level=0": "Brief",
+        f"{TRAIN}/why?level=3": "Explanation",
+        f"{BOOK}/why": "UnstartedJobs",
+        f"{BOOK}/report?by=job": "Report",
+        f"{BOOK}/log/1": "Entry",
+    }
+    assert [fault for path, name in answers.items() for fault in _faults(document, name, api.get(path))] == []
+
+
+# Descriptions
+
+
+def _objects_in(value: Any) -> Iterator[Json]:
+    if isinstance(value, dict):
+        yield value
+    if isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _objects_in(inner)
+
+
+def _reachable(document: Json, start: Any) -> Json:
+    """The schemas to which the references in `start` lead, by name."""
+    found: Json = {}
+    waiting = [start]
+    while waiting:
+        for name in set(re.findall(r"#/components/schemas/(\w+)", str(waiting.pop()))) - found.keys():
+            found[name] = document["components"]["schemas"][name]
+            waiting.append(found[name])
+    return found
+
+
+def test_every_field_of_history_why_and_report_is_described(document: Json) -> None:
+    paths = document["paths"].items()
+    answers = [each["get"]["responses"] for path, each in paths if re.search("/(history|why|report)$", path)]
+    schemas = _reachable(document, answers)
+    assert {"GroupAttempted", "StoryItem", "Explanation", "UnstartedJob", "WaitHours"} <= schemas.keys()
+    without = [
+        f"{name}.{field}"
+        for name, schema in schemas.items()
+        for part in _objects_in(schema)
+        for field, described in part.get("properties", {}).items()
+        if not described.get("description")
+    ]
+    assert without == [], "Write a docstring below each of these fields."
+
+
+def test_descriptions_have_the_names_and_values_of_json(document: Json) -> None:
+    schemas = document["components"]["schemas"]
+    agrees = schemas["Explanation"]["properties"]["agrees"]["description"]
+    assert "`notJudged`" in agrees
+    assert "null if" in agrees
+    assert "\n- `wouldBlock`: The job has not come so far." in schemas["Effect"]["description"]
+
+
+# Names
+
+
+def test_the_released_operation_ids_and_schema_names_stay(document: Json) -> None:
+    ids = {each["operationId"] for operations in document["paths"].values() for each in operations.values()}
+    assert set(RELEASED["operationIds"]) - ids == set()
+    assert set(RELEASED["schemas"]) - document["components"]["schemas"].keys() == set()
+
+
+def test_a_payload_does_not_take_the_name_of_an_answer(document: Json) -> None:
+    assert "until" in _reachable(document, "#/components/schemas/Timeline")["NodesHeld"]["properties"]
+    of_event = _reachable(document, "#/components/schemas/NodesHeldEvent")
+    assert "room" in of_event["NodesHeldPayload"]["properties"]
+    assert "NodesHeld" not in of_event
+
+
+# A generated client
+
+
+def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
+    file = folder / "generated_models.py"
+    generate(
+        json.dumps(document),
+        input_file_type=InputFileType.OpenAPI,
+        output=file,
+        output_model_type=DataModelType.PydanticV2BaseModel,
+        formatters=[],
+    )
+    spec = importlib.util.spec_from_file_location(file.stem, file)
+    models = importlib.util.module_from_spec(spec)
+    monkeypatch.setitem(sys.modules, file.stem, models)  # pydantic resolves annotations there
+    spec.loader.exec_module(models)
+    return models
+
+
+def test_a_generated_client_reads_an_attempt_with_its_types(
+    api: Api, document: Json, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    models = _generated_models(document, tmp_path, monkeypatch)
+    _refuse_train(api)
+
+    page = models.LogPage.model_validate_json(api.client.get(f"{TRAIN}/history").content)
+
+    event = page.items[-1].event.root
+    assert isinstance(event, models.GroupAttemptedEvent)
+    attempt = event.payload
+    assert isinstance(attempt, models.GroupAttempted)
+    assert (attempt.entity, attempt.outcome) == ("PodGroup/default/train", "unschedulable")
+    assert attempt.lean is False  # the line leaves it out, so this is the default of the schema
+    (group,) = attempt.groups
+    assert isinstance(group, models.GroupFinding)
+    assert (group.minimum, group.placed) == (3, 2)
+    assert {each.name: each.asked for each in attempt.shapes[0].resources}["nvidia.com/gpu"] == 2
+
+    for each in _drafts_of_all_types(is_full=True):
+        line = event.model_dump(mode="json") | {"type": each.type, "payload": json.loads(each.payload)}
+        payload = models.Envelope.model_validate(line).root.payload
+        assert type(payload).__name__.removesuffix("Payload") == each.type
