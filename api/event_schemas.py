@@ -62,16 +62,17 @@ def with_renamed(schema: Any, names: Mapping[str, str]) -> Any:
 
 
 def _as_stored(part: Schema) -> Schema:
-    """`part` with a type for its `msgspec.Raw` fields, which are manifests or parts of manifests.
+    """The defaults stay in the schema, since a stored payload leaves out each field that has its default."""
+    return part | {"properties": {name: _for_generators(each) for name, each in part["properties"].items()}}
 
-    The defaults stay in the schema, since a stored payload leaves out each field that has its default.
-    """
-    manifest = {"type": "object", "additionalProperties": True}
-    fields = {
-        name: field | manifest if field.keys() <= {"description"} else field
-        for name, field in part["properties"].items()
-    }
-    return part | {"properties": fields}
+
+def _for_generators(field: Schema) -> Schema:
+    if field.keys() <= {"description"}:  # a `msgspec.Raw`, which is a manifest or a part of a manifest
+        return field | {"type": "object", "additionalProperties": True}
+    if "prefixItems" in field.get("items", ()):
+        # A list of pairs. Some generators cannot read `items: false`, and `maxItems` says the same.
+        return field | {"items": {key: value for key, value in field["items"].items() if key != "items"}}
+    return field
 
 
 def _shared(envelope: Schema) -> Schema:
@@ -92,7 +93,7 @@ def _event(kind: str, payload: Schema, fields: Mapping[str, Schema]) -> Schema:
         content = {"anyOf": [content, {"$ref": REFERENCE.format(name=_HIDDEN)}]}
     own = {
         "type": "object",
-        "properties": {"type": fields["type"] | {"enum": [kind]}, "payload": fields["payload"] | content},
+        "properties": {"type": fields["type"] | {"const": kind}, "payload": fields["payload"] | content},
         "required": ["type", "payload"],
     }
     return {

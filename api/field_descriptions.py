@@ -83,6 +83,8 @@ def _documented(definition: ast.ClassDef) -> Iterator[tuple[str, str]]:
                 ast.Expr(value=ast.Constant(value=str(text))),
             ):
                 yield name, _in_json(" ".join(text.split()))
+            case _:
+                continue
 
 
 def _in_json(text: str) -> str:

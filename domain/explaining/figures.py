@@ -309,7 +309,7 @@ class PreemptionCandidate(ExplanationPart, frozen=True, kw_only=True):
     victims: tuple[str, ...]
     """The keys of the Pods that would be evicted."""
     broken_budgets: int
-    """How many violations of PodDisruptionBudgets these evictions cause."""
+    """How many of these evictions violate a PodDisruptionBudget."""
     highest_priority: int
     """The highest priority among the victims."""
     pods: int

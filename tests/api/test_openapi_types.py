@@ -212,6 +212,11 @@ def test_a_payload_does_not_take_the_name_of_an_answer(document: Json) -> None:
 # A generated client
 
 
+def test_no_schema_of_items_is_a_boolean(document: Json) -> None:
+    """openapi-python-client refuses a whole document with such a schema."""
+    assert [each for each in _objects_in(document) if isinstance(each.get("items"), bool)] == []
+
+
 def _generated_models(document: Json, folder: Path, monkeypatch: pytest.MonkeyPatch) -> ModuleType:
     file = folder / "generated_models.py"
     generate(
