@@ -21,12 +21,14 @@ from ganger.domain.log.events import (
     ClaimReserved,
     DevicesAllocated,
     GroupAttempted,
+    HoldPaused,
     NodesHeld,
     Payload,
     PodAssumed,
     PodBound,
     PodEvicted,
     PodNominated,
+    PreemptionPaused,
     VolumeChosen,
 )
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
@@ -57,6 +59,8 @@ DECIDED = frozenset(
         PodNominated,
         PodEvicted,
         NodesHeld,
+        HoldPaused,
+        PreemptionPaused,
         VolumeChosen,
         DevicesAllocated,
         ClaimReserved,

@@ -11,6 +11,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide, decide_for, next_due
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
 from ganger.domain.state.pre_bind import binding_events
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -89,6 +90,7 @@ class MemoryCluster(MemoryLog):
             batch = self._batch()
             self.controllers.act(self.state, batch)
             self.append(*batch.payloads)
+        self.append(*newly_stuck(self.state, self.now))
         if self.state.assumed:
             self.append(*binding_events(self.state, self.now))
         return self
@@ -107,7 +109,11 @@ class MemoryCluster(MemoryLog):
             self.decide()
             if self.controllers.has_work:
                 continue
-            moments = (self.kubelet.next_due(self.state), next_due(self.state, self.now))
+            moments = (
+                self.kubelet.next_due(self.state),
+                next_due(self.state, self.now),
+                next_stuck(self.state),
+            )
             due = min((moment for moment in moments if moment is not None), default=None)
             if due is None:
                 return self

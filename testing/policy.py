@@ -11,14 +11,15 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
-from ganger.domain.scheduling.gpu.holds import change_of_hold
+from ganger.domain.scheduling.gpu.holds import begin_of_hold, change_of_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.victims import unit_priority
-from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.deadlines import deadline_of, latest_end
+from ganger.domain.state.objects import Vacancies
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import pods_wanted
+from ganger.domain.state.wanted_pods import pods_wanted, will_replace
 from ganger.testing.differences import Difference, Unequal
 from ganger.testing.failures import assert_none
 from ganger.testing.lines import log_of
@@ -78,10 +79,14 @@ def _reserved_against(state: State, attempt: ev.GroupAttempted, priority: int) -
 
 
 def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bool:
-    """An older gang may use held nodes, and so may a job that must end in time, or that a Pod there owns."""
+    """A gang that is ahead may use held nodes, as may a job that ends in time, or that a Pod there owns."""
     entity, holder = state.queue.entities[attempt.entity], state.queue.entities[hold.entity]
-    if (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival):
-        return entity.priority == holder.priority
+    is_older = (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival)
+    has_its_turn = holder.namespace != entity.namespace and bool(state.gpu.turns)
+    is_overdue = (begin := begin_of_hold(state, entity)) is not None and begin <= attempt.at
+    if is_older or entity.is_short or (has_its_turn and is_overdue):
+        if entity.priority == holder.priority:
+            return True
     pods = members_of(state, entity)
     on_held_nodes = {pod.uid for pod in state.pods.values() if pod.node in hold.nodes}
     if all(pod.owner in on_held_nodes for pod in pods):
@@ -124,7 +129,7 @@ def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
 
 
 def _check_can_use(state: State, held: Reservation, now: int) -> None:
-    """Kept room is for a gang that runs, or a service that lacks Pods.
+    """Kept room is for a gang that runs or whose job goes on, or a service that lacks Pods.
 
     One that holds nodes starts once the others have ended.
     """
@@ -136,7 +141,9 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
             raise _Broken(f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}")
         return
     if held.purpose is not Purpose.LONG_WAIT:
-        if not any(pod.deletion is None for pod in state.bound_below(kind, key)):
+        lost = state.gpu.vacancies.get(held.entity, Vacancies()).expected
+        goes_on = any(will_replace(state.read_objects, each) for each in lost)
+        if not (goes_on or any(pod.deletion is None for pod in state.bound_below(kind, key))):
             raise _Broken(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
         return
     pods = members_of(state, state.queue.entities[held.entity])
@@ -148,7 +155,8 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
     later = state.fork(share_pods=False)
     assert later.policy is not None
     others = (pod for pod in later.pods.values() if later.entity_name(pod) != held.entity or pod.deletion)
-    ending = [pod for pod in others if pod.node and not pod.terminal and ends_by_itself(pod)]
+    on_nodes = (pod for pod in others if pod.node and not pod.terminal)
+    ending = [pod for pod in on_nodes if ends_by_itself(pod) or deadline_of(state, pod, state.at)]
     payloads: list[ev.Payload] = [
         ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in ending
     ]
@@ -160,6 +168,6 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
         if claim.reserved_for and all(user.uid in ended for user in claim.reserved_for):
             later.devices.remove("ResourceClaim", claim.key)
     decision = decide_for(later, later.queue.entities[held.entity], now)
-    if not decision.bindings:
+    if not (decision.bindings or decision.victims or held.entity in state.gpu.setbacks.preemptions):
         what = f"{key} holds {held.nodes}, but would not start if the others ended"
         raise _Broken(what, "the outcome then", decision.attempt.outcome, "scheduled")

@@ -60,6 +60,7 @@ def gpu_policies() -> st.SearchStrategy[GpuPolicy]:
         hold_for_lost_member_us=lengths,
         order=st.sampled_from(ORDERS),
         release_short_gang_after_us=lengths,
+        stuck_after_us=lengths,
     )
 
 

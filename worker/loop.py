@@ -15,12 +15,13 @@ from ganger.domain.errors import PositionConflict
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
 from ganger.domain.state.pre_bind import binding_events, next_timeout
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
 from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster
+from ganger.worker.cluster import SCHEDULER, Cluster
 from ganger.worker.controllers import manager
 from ganger.worker.schedulable import Schedulable
 
@@ -73,7 +74,7 @@ class Decider:
     def next_decision(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
         state, now = self.cluster.state, self.cluster.clock.now()
-        return earliest(next_due(state, now), state.queue.next_incomplete_report(now))
+        return earliest(next_due(state, now), state.queue.next_incomplete_report(now), next_stuck(state))
 
     def decide_due(self) -> bool:
         """Decide and commit; False if nothing was due."""
@@ -144,7 +145,9 @@ class Worker(Decider):
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
-            return self._let_nodes_act() or (self.limits.decisions > 0 and self.decide_due())
+            return self._let_nodes_act() or (
+                self.limits.decisions > 0 and (self._note_stuck() or self.decide_due())
+            )
 
     def let_nodes_act(self) -> None:
         """Let nodes and controllers do all that is due by now, without scheduling."""
@@ -246,6 +249,14 @@ class Worker(Decider):
         events = list(binding_events(self.cluster.state, now))
         with suppress(PositionConflict):
             self.cluster.append(events, actor=manager.ACTOR, epoch=self.epoch)
+        return True
+
+    def _note_stuck(self) -> bool:
+        """Log the Pods that are stuck by now; False if there was none."""
+        if not (stuck := newly_stuck(self.cluster.state, self.cluster.clock.now())):
+            return False
+        with suppress(PositionConflict):
+            self.cluster.append(stuck, actor=SCHEDULER, epoch=self.epoch)
         return True
 
     def _next_collection(self) -> int | None:

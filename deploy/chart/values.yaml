@@ -28,6 +28,7 @@ policy:
   # holdFactor: 4
   # holdForLostMember: 2m
   # releaseShortGangAfter: never
+  # stuckAfter: 2m
 
 scheduler:
   replicas: 2 # one leads

@@ -9,6 +9,7 @@ from msgspec import UNSET
 from ganger.domain.devices.allocations import allocation_of
 from ganger.domain.explaining.changed_fields import binding_fields
 from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
+from ganger.domain.explaining.setbacks import setback_told
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.times import rfc3339
@@ -59,6 +60,11 @@ def summary_of(
         case ev.NodesHeld():
             kind, _, key = payload.entity.partition("/")
             return _named(kind, key, subject, _held(payload))
+        case ev.PreemptionPaused() | ev.HoldPaused():
+            kind, _, key = payload.entity.partition("/")
+            return _named(kind, key, subject, setback_told(payload))
+        case ev.PodStuck() | ev.NodeRefused():
+            return _named("Pod", payload.pod, subject, setback_told(payload))
         case ev.VolumeChosen(node=node, volume=volume):
             gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
             return _named("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")

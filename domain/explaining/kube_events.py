@@ -38,6 +38,7 @@ from ganger.domain.log.events import (
     PodPlaced,
     PodUpdated,
     SchedulerConfigured,
+    Setback,
     Updated,
     VerdictObserved,
 )
@@ -165,7 +166,7 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
                 yield Occurrence(position, at, pod, FAILED, cut(message))
-        case other if isinstance(other, ClaimChange | ObservedPayload):
+        case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
             return
 
 
@@ -311,7 +312,7 @@ class OnePod:
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured() | NodesHeld():
                 return
-            case other if isinstance(other, ClaimChange | ObservedPayload):
+            case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:

@@ -11,6 +11,7 @@ from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
+from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
@@ -98,9 +99,11 @@ def _because(state: State, first: Entity, second: Entity, holders: Container[str
     if first.is_short != second.is_short:
         return "has members on nodes, but fewer than its minimum"
     if namespaces_compete(state) and first.namespace != second.namespace:
-        used, own = (state.gpu.in_use.get(each.namespace, 0) for each in (first, second))
+        counted = gpus_on_contested_nodes(state)
+        used, own = (counted.get(each.namespace, 0) for each in (first, second))
+        where = "" if counted == state.gpu.in_use else " of the contested nodes"
         if used != own:
-            return f"its namespace uses {so_many(used, 'GPU')}, this namespace uses {own}"
+            return f"its namespace uses {so_many(used, 'GPU')}{where}, this namespace uses {own}"
         return "its namespace uses as many GPUs, and the next job there is older"
     if first.gpus != second.gpus:
         return f"requests {so_many(first.gpus, 'GPU')}, this one {second.gpus}"

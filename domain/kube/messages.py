@@ -52,6 +52,9 @@ def disruption(scheduler: str, kind: str) -> str:
 
 HELD_ROOM_MESSAGE = "Room that is held for another job counts as used."
 """ganger's own, in the condition of a refused Pod."""
+AVOIDED_NODES_MESSAGE = "Nodes that are avoided because they refused Pods count as full."
+"""ganger's own, too."""
+NEEDED_MEMBER = "a member that belongs to the minimum, such as the head or index 0, does not fit"
 RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another gang can use its nodes"
 """The Event on such a Pod, in place of `preempted_by`."""
 
@@ -152,3 +155,13 @@ def other_group_policy(this: str, group: str, policy: str, root: str) -> str:
         "all pod groups in a hierarchy should have the same preemption policy as the root pod group's "
         f'preemption policy, got {this} ("{group}") and {policy} ("{root}")'
     )
+
+
+def preemption_paused(until: str) -> str:
+    """ganger's own, in place of Kubernetes' text about preemption."""
+    return f"paused until {until}, since the capacity that earlier victims freed was lost."
+
+
+def preemption_in_vain(refusal: str) -> str:
+    """ganger's own, in place of Kubernetes' text about preemption."""
+    return f"not attempted, since the binding would fail: {refusal}."

@@ -35,6 +35,8 @@ class GpuPolicy(Setting, frozen=True, kw_only=True):
     release_short_gang_after_us: int | None = None
     """How long a gang can stay below its minimum before its Pods are evicted for another gang, in
     microseconds. None is `never`."""
+    stuck_after_us: int | None = 120 * SECOND
+    """How long after its grace period a terminating Pod is stuck, in microseconds. None is `never`."""
 
     @property
     def hold_factor(self) -> Fraction:

@@ -10,7 +10,8 @@ NO_SCHEDULE = "NoSchedule"
 NO_EXECUTE = "NoExecute"
 PREFER_NO_SCHEDULE = "PreferNoSchedule"
 CORDON_KEY = "node.kubernetes.io/unschedulable"
-NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+UNREACHABLE_KEY = "node.kubernetes.io/unreachable"
+NOT_READY_TAINTS = ("node.kubernetes.io/not-ready", UNREACHABLE_KEY)
 """The keys of the taints of a node whose condition Ready is False or Unknown."""
 
 COMPARISONS = ("Gt", "Lt")

@@ -533,7 +533,7 @@ class PreemptionFinding(Fact, frozen=True, kw_only=True):
 
     answer: str
     """`victims` (it evicts Pods), `ongoing` (it waits for Pods that were evicted before), `none` (no eviction
-    would help) or `never` (the preemption policy is Never)."""
+    would help), `never` (the preemption policy is Never) or `paused` (see `PreemptionPaused`)."""
     message: str
     """Kubernetes' text for the result."""
 
@@ -721,6 +721,68 @@ class NodesHeld(Fact, frozen=True, kw_only=True):
     room: tuple[HeldRoom, ...] = ()
     """The reserved capacity. Without any, the hold has ended."""
 
+
+class PreemptionPaused(Fact, frozen=True, kw_only=True):
+    """An entity has lost the capacity that its victims freed, and evicts no more Pods for a time.
+
+    Comes after the GroupAttempted of its batch.
+    """
+
+    entity: str
+    """The subject of the entity."""
+    until: int
+    """The end of the pause, in microseconds since 1970."""
+
+
+class HoldPaused(Fact, frozen=True, kw_only=True):
+    """Higher priorities keep taking the nodes that an entity has reserved, so it reserves none for a time.
+
+    Comes after the NodesHeld that ends its hold.
+    """
+
+    entity: str
+    """The subject of the entity."""
+    until: int
+    """The end of the pause, in microseconds since 1970."""
+
+
+class PodStuck(Fact, frozen=True, kw_only=True):
+    """A terminating Pod has not stopped in time. The policy `gpu` no longer waits for its resources."""
+
+    group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
+    node: str
+    """The name of the Pod's node."""
+    pod: str
+    """The key of the Pod, `namespace/name`."""
+    uid: str
+    """The uid of the Pod."""
+    unreachable: bool = False
+    """Whether the node is unreachable. If not, the grace period and `stuckAfter` have passed."""
+
+
+BINDING_REFUSED = "BindingRefused"
+
+
+class NodeRefused(Fact, frozen=True, kw_only=True):
+    """A Pod was refused on a node of a real cluster. Under the policy `gpu`, its job then avoids the node."""
+
+    group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
+    node: str
+    """The name of the node."""
+    pod: str
+    """The key of the Pod, `namespace/name`."""
+    reason: str
+    """The reason with which the kubelet rejected the Pod, or `BindingRefused` if the API server refused the
+    binding or its dry run."""
+    uid: str
+    """The uid of the Pod."""
+
+
+Paused: TypeAlias = PreemptionPaused | HoldPaused
+Setback: TypeAlias = Paused | PodStuck | NodeRefused
+"""What the policy `gpu` logs when things go wrong. These events change no object."""
 
 Keep: TypeAlias = Literal["scheduling", "all"]
 """What a log keeps of observed objects: the fields that scheduling reads, or all that their authors wrote."""
@@ -1044,6 +1106,7 @@ Payload: TypeAlias = (
     | PodNominated
     | PodEvicted
     | NodesHeld
+    | Setback
     | ObservedPayload
 )
 
@@ -1053,7 +1116,7 @@ PAYLOADS: dict[str, type[Payload]] = {payload.__name__: payload for payload in g
 VERSIONS: dict[str, int] = dict.fromkeys(PAYLOADS, 1) | {
     "ClusterObserved": 4,
     "GroupAttempted": 2,
-    "SchedulerConfigured": 5,
+    "SchedulerConfigured": 6,
 }
 """The schema version that this program writes, by type."""
 
@@ -1089,7 +1152,9 @@ def subjects(payload: Payload) -> tuple[str, ...]:
             return _pod_subjects(payload.pod, payload.group, payload.node)
         case GroupAttempted():
             return tuple(sorted({payload.entity, *(finding.group for finding in payload.groups)}))
-        case NodesHeld():
+        case PodStuck() | NodeRefused():
+            return _pod_subjects(payload.pod, payload.group, payload.node)
+        case NodesHeld() | PreemptionPaused() | HoldPaused():
             return (payload.entity,)
         case Advised():
             lists = (ALL_ADVICE, DIFFERING_ADVICE) if payload.agreement == DIFFERS else (ALL_ADVICE,)

@@ -10,3 +10,4 @@ class PreemptionAnswer(enum.Enum):
     ONGOING = "ongoing"
     NONE = "none"
     NEVER = "never"
+    PAUSED = "paused"

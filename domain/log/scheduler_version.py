@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.2.0"
-RULES = 3
+RULES = 4
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -16,6 +16,10 @@ RULES = 3
    Claimed GPUs count as GPUs, and the Pods of a gang that have the most are placed first.
    A gang that prefers a rack takes the fewest racks. Preemption chooses the cheapest victims.
    Holds are logged, run out, and allow backfill.
+4: in a real cluster, a gang whose claims ganger cannot write evicts nothing.
+   Under the policy `gpu`, stuck Pods free nothing, jobs avoid nodes that refuse them, and futile preemptions
+   and holds pause. Capacity is kept for a gang that has lost all members. A gang's minimum includes its head,
+   and affinity among members is a topology. Namespaces take turns at holding single places.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

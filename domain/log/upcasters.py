@@ -31,6 +31,7 @@ UPCASTERS: dict[tuple[str, int], Upcaster] = {
     ("SchedulerConfigured", 2): _as_it_was,  # 3 has plugins of other packages in profiles
     ("SchedulerConfigured", 3): _as_it_was,  # 4 has the policy
     ("SchedulerConfigured", 4): _as_it_was,  # 5 has more settings of `gpu`, and `fair` as its default order
+    ("SchedulerConfigured", 5): _as_it_was,  # 6 has `stuckAfter`
 }
 """By type and the version that it reads; its result has the next one."""
 

@@ -23,6 +23,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.redaction import claims
 from ganger.domain.redaction.pseudonyms import Pseudonyms
+from ganger.domain.state.gpu.minimum import INDEX_LABELS, OWN_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM
 from ganger.domain.volumes.needs import volume_needs
 
@@ -46,6 +47,9 @@ _WELL_KNOWN = frozenset(
     {
         *claims.WELL_KNOWN,
         *_DEVICE_LABELS,
+        *INDEX_LABELS,
+        *OWN_LABELS,
+        TASK_LABEL,
         INFER_GANG,
         RUN_SECONDS,
         PROTECTION,
@@ -213,8 +217,12 @@ class Redactor:
                 | ev.BindingFailed()
                 | ev.PodPlaced()
                 | ev.PodAssumed()
+                | ev.PodStuck()
+                | ev.NodeRefused()
             ):
                 changed = {"pod": self.name(payload.pod), **self._place(payload)}
+            case ev.PreemptionPaused() | ev.HoldPaused():
+                changed = {"entity": self.subject(payload.entity)}
             case ev.NodesHeld():
                 room = (
                     msgspec.structs.replace(each, node=self.name(each.node), pod=self.name(each.pod))
@@ -463,7 +471,8 @@ class Redactor:
             return value
         if key in claims.ZONE_KEYS and "__" in value:
             return "__".join(map(self.name, value.split("__")))
-        return value if key in self._numeric and _is_number(value) else self.name(value)
+        is_amount = key in self._numeric or key in INDEX_LABELS
+        return value if is_amount and _is_number(value) else self.name(value)
 
     def _image(self, image: str) -> str:
         """The image of a container or a node. The tag `latest` remains, since it is also the default."""
@@ -536,6 +545,10 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return replace(payload, lacks=tuple(map(_hidden, payload.lacks)), source=_word(payload.source))
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
+        case ev.NodeRefused():
+            return replace(payload, reason=_word(payload.reason))
+        case ev.PodStuck() | ev.PreemptionPaused() | ev.HoldPaused():
+            return payload
         case ev.KindListed():
             return payload if _KIND.fullmatch(payload.kind) else replace(payload, kind=REDACTED)
         case ev.NotWatched():

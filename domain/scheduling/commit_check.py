@@ -72,6 +72,10 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             return subject not in decision.groups and not decision.victims
         case ev.NodesHeld() as held:
             return decision.nodes.isdisjoint(room.node for room in held.room)
+        case ev.PodStuck() | ev.NodeRefused():
+            return False  # any decision may have counted on that node
+        case ev.PreemptionPaused() | ev.HoldPaused():
+            return True  # the attempt in its batch has been checked
         case ev.SchedulerConfigured() | ev.GroupAttempted():
             return _other_attempt(decision, event.payload)
         case (
@@ -142,6 +146,10 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             | ev.PodNominated()
             | ev.PodEvicted()
             | ev.NodesHeld()
+            | ev.PreemptionPaused()
+            | ev.HoldPaused()
+            | ev.PodStuck()
+            | ev.NodeRefused()
             | ev.BindingFailed()
             | ev.SchedulerConfigured()
             | ev.GroupAttempted()
@@ -174,6 +182,10 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
         case (
             ev.PodNominated()
             | ev.NodesHeld()
+            | ev.PreemptionPaused()
+            | ev.HoldPaused()
+            | ev.PodStuck()
+            | ev.NodeRefused()
             | ev.Added()
             | ev.Updated()
             | ev.Deleted()

@@ -8,7 +8,9 @@ scores the smaller node name wins. Source: kube-scheduler 1.37, `schedule_one` a
 KEP-4671.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 
 import msgspec
 from msgspec.structs import replace
@@ -27,6 +29,7 @@ from ganger.domain.log.events import (
     PodEvicted,
     PodNominated,
     PreemptionFinding,
+    PreemptionPaused,
     ResourceClaimAdded,
     ShapeFinding,
 )
@@ -44,6 +47,7 @@ from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
 from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policy import Policy
 from ganger.domain.scheduling.preemption import (
     PreemptionResult,
     Rerun,
@@ -82,10 +86,11 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     tree = None if entity.is_pod else state.tree_of(entity)
     if tree is None:
         waiting = list(state.pending_of(entity))
-        found = _try_pod(state, entity, now)
+        try_by = partial(_try_pod, entity=entity, now=now)
     else:
         waiting = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
-        found = _try_tree(state, entity, tree, waiting, now)
+        try_by = partial(_try_tree, entity=entity, tree=tree, waiting=waiting, now=now)
+    found = _on_preferred_nodes(policy_of(state), entity, try_by)
     # 2. Turn the findings into events. In a real cluster, a placed Pod is only assumed: it is bound later.
     attempt = _attempt(state, entity, now, found)
     evictions = tuple(_evictions(state, entity, waiting[0], found, now))
@@ -96,6 +101,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         for pod, node in found.bindings
     ]
     claims = [_dated(event, now) for event in found.claims]
+    nominations = _nominations(state, entity, waiting, found)
     # 3. Record which Pods, groups and nodes the decision relies on, for `commit_check`.
     nodes = {node for _, node in found.bindings}
     if evictions and found.nominations is not None:
@@ -103,7 +109,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
     return Decision(
         snapshot=state.position,
         at=now,
-        payloads=(attempt, *bindings, *claims, *_nominations(state, entity, waiting, found), *evictions),
+        payloads=(attempt, *bindings, *claims, *nominations, *evictions, *found.pauses),
         pods=frozenset(pod.key for pod in waiting),
         groups=frozenset(finding.group for finding in found.groups),
         nodes=frozenset(nodes),
@@ -135,12 +141,26 @@ class _Found(msgspec.Struct, frozen=True):
     victims: tuple[Pod, ...] = ()
     claims: tuple[ClaimPayload, ...] = ()
     assumed: frozenset[str] = frozenset()
+    pauses: tuple[PreemptionPaused, ...] = ()
+
+    @property
+    def takes_nodes(self) -> bool:
+        return bool(self.bindings or self.victims)
 
     def taking(self, usage: NodeUsage) -> "_Found":
         """These findings, with the volumes and devices that are reserved in `usage`."""
         if usage.claims is None:
             return self
         return replace(self, claims=tuple(usage.claims.events()), assumed=usage.claims.waiting())
+
+
+def _on_preferred_nodes(policy: Policy, entity: Entity, try_by: Callable[[Policy], _Found]) -> _Found:
+    """The attempt by the first of the policy's preferences that has room, else by the policy itself."""
+    found = try_by(policy)
+    if found.takes_nodes and (preferences := policy.preferences(entity)):
+        first = bisect_left(preferences, True, key=lambda each: try_by(each).takes_nodes)
+        return try_by(preferences[first]) if first < len(preferences) else found
+    return found
 
 
 def _dated(event: ClaimPayload, now: int) -> ClaimPayload:
@@ -213,8 +233,8 @@ def _attempt(state: State, entity: Entity, now: int, found: _Found) -> GroupAtte
     return attempt
 
 
-def _try_pod(state: State, entity: Entity, now: int) -> _Found:
-    policy, pod = policy_of(state), state.pods[entity.key]
+def _try_pod(policy: Policy, entity: Entity, now: int) -> _Found:
+    state, pod = policy.state, policy.state.pods[entity.key]
     usage = policy.room_for(entity, [pod], now)
     ((_, shape),) = shaped(state, [pod])
     # 1. The Pod takes its nominated node if it fits there, else the node with the best score.
@@ -235,10 +255,11 @@ def _try_pod(state: State, entity: Entity, now: int) -> _Found:
     preemption = preempt_for_pod(policy, entity, diagnosis, now)
     prefix = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
     finding = shape_finding(shape, diagnosis, (pod.key,), f"{prefix}preemption: {preemption.text}")
-    return _refused(preemption, shapes=(finding,), claims=diagnosis.deallocations)
+    return _refused(entity, preemption, shapes=(finding,), claims=diagnosis.deallocations)
 
 
 def _refused(
+    entity: Entity,
     answer: PreemptionResult,
     *,
     groups: tuple[GroupFinding, ...] = (),
@@ -247,6 +268,7 @@ def _refused(
     claims: tuple[DevicesDeallocated, ...],
 ) -> _Found:
     """The findings of a refused attempt, with what preemption found."""
+    until = answer.pauses_until
     return _Found(
         "waitingOnPreemption" if answer.waits else "unschedulable",
         groups=groups,
@@ -256,12 +278,13 @@ def _refused(
         preemption=PreemptionFinding(answer=answer.answer.value, message=answer.text),
         victims=answer.victims,
         claims=claims,
+        pauses=() if until is None else (PreemptionPaused(entity=entity.name, until=until),),
     )
 
 
-def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _Found:
+def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _Found:
     """Try the pending members of `tree`. Members that are being deleted count only in step 1."""
-    policy = policy_of(state)
+    state = policy.state
     # 1. Check that the groups and Pods agree, for example on their scheduler name.
     fault = disagreement(state, tree, waiting)
     if fault is not None:
@@ -299,7 +322,7 @@ def _try_tree(state: State, entity: Entity, tree: Tree, waiting: Sequence[Pod], 
         )
     groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
     claims = _deallocations(state, outcome)
-    return _refused(answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims)
+    return _refused(entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims)
 
 
 def _deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:

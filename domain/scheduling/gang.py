@@ -4,6 +4,7 @@ Source: kube-scheduler 1.37, PodGroup scheduling cycle and GangScheduling's Plac
 """
 
 from collections.abc import Sequence
+from collections.abc import Set as AbstractSet
 from typing import TypeAlias
 
 import msgspec
@@ -52,11 +53,13 @@ def run_leaf(
     minimum: int,
     bound: int,
     most: int | None = None,
+    needed: AbstractSet[str] = frozenset(),
 ) -> LeafResult:
     """Try `members` in order. `bound` other members of the group are on nodes already.
 
-    The attempt stops as soon as the quorum check fails. Once `minimum` is met, it goes on until `most`
-    members are placed, or all were tried. On success, the placed members stay assumed in `usage`.
+    The attempt stops as soon as the quorum check fails, or a member with a key in `needed` does not fit. Once
+    `minimum` is met, it goes on until `most` members are placed, or all were tried. On success, the placed
+    members stay assumed in `usage`.
     """
     result = LeafResult(succeeded=False, scheduled=bound, remaining=len(members))
     # 1. With too few Pods, the gang is refused before any node is evaluated.
@@ -77,10 +80,12 @@ def run_leaf(
             end += 1
         if most is not None:
             end = min(end, start + most - len(result.placed))
-        stopped_at = _try_run(usage, members[start:end], shape, minimum, result)
+        stopped_at = _try_run(usage, members[start:end], shape, minimum, needed, result)
         # 4. If the minimum is out of reach or a filter has failed, forget all assumed members.
         if stopped_at is not None:
             result.text = texts.minimum_not_satisfiable(minimum, result.scheduled, result.remaining)
+            if quorum(minimum, result.scheduled, result.remaining) is not QuorumCheck.IMPOSSIBLE and needed:
+                result.text = texts.NEEDED_MEMBER
             result.untried = [pod for pod, _ in members[start + stopped_at :]]
             _give_up(usage, members, result)
             return result
@@ -108,6 +113,7 @@ def _try_run(
     run: Sequence[Member],
     shape: PodShape,
     minimum: int,
+    needed: AbstractSet[str],
     result: LeafResult,
 ) -> int | None:
     """Try members of one shape. If the quorum check or a filter fails, return how many were tried.
@@ -127,6 +133,7 @@ def _try_run(
         result.remaining -= 1
         if (
             misfit.diagnosis.failed
+            or run[index][0].key in needed
             or quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE
         ):
             return index + 1

@@ -18,7 +18,7 @@ class GroupToTry(NamedTuple):
 
     Under the policy `gpu`, `prefers` lists node labels from the widest level down: the group prefers one
     domain of the last label. If the group has `leader_subgroups`, they replace it: each is one leader
-    with stand-ins for its followers.
+    with stand-ins for its followers. The group fails unless the members with the keys `needed` fit.
     """
 
     group: Group
@@ -29,6 +29,7 @@ class GroupToTry(NamedTuple):
     most: int | None = None
     prefers: tuple[str, ...] | None = None
     leader_subgroups: "tuple[GroupToTry, ...]" = ()
+    needed: frozenset[str] = frozenset()
 
     def lean(self) -> "GroupToTry":
         """A copy in which each descendant gets only its minimum of members or groups."""

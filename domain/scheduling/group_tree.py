@@ -319,7 +319,9 @@ def _as_leaders(misfit: Misfit, subgroup: GroupToTry) -> Misfit:
 
 def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     minimum, most = branch.group.min_count, branch.most
-    leaf = run_leaf(usage, branch.members, minimum=minimum, bound=branch.bound, most=most)
+    leaf = run_leaf(
+        usage, branch.members, minimum=minimum, bound=branch.bound, most=most, needed=branch.needed
+    )
     if leaf.misfits and leaf.misfits[-1].diagnosis.failed:
         return _filter_failed(branch, leaf.misfits[-1])
     names = usage.names

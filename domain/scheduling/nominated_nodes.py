@@ -13,6 +13,7 @@ from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shape_now
+from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -49,7 +50,8 @@ def reserving(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
     mine = {pod.key for pod in own}
     for key in state.nominated:
         pod = state.pods[key]
-        if key not in mine and str(pod.nominated) in state.nodes and pod.spec.priority >= priority:
+        rank = pod.spec.priority if state.policy is None else unit_priority(state, pod)
+        if key not in mine and str(pod.nominated) in state.nodes and rank >= priority:
             yield pod
 
 

@@ -39,6 +39,7 @@ def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
     if (
         not branch.is_leaf
         or branch.leader_subgroups
+        or (branch.needed and branch.sole_shape() is None)
         or any(pod.nominated is not None for pod, _ in branch.members)
     ):
         return False

@@ -14,6 +14,7 @@ from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
 from ganger.domain.scheduling.preemption import (
     Candidates,
     ClearedGroup,
+    PreemptionResult,
     VictimChoice,
     candidates_for_pod,
     reprieve_around,
@@ -55,6 +56,12 @@ class KubeSchedulerRules(Policy):
 
     def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         return usage_with_nominated(self.state, entity.priority, own)
+
+    def preferences(self, entity: Entity) -> Sequence[Policy]:
+        return ()
+
+    def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
+        return found
 
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return units_below(self.state, entity.priority) if may_preempt else ()

@@ -18,7 +18,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 if TYPE_CHECKING:
-    from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, VictimChoice
+    from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, PreemptionResult, VictimChoice
 
 Attempt: TypeAlias = Callable[[Entity], Decision]
 """Tries an entity, and leaves the State as it is."""
@@ -52,6 +52,12 @@ class Policy(Protocol):
 
     def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         """The node usage for `entity` and its `own` Pods. Capacity reserved for others counts as used."""
+
+    def preferences(self, entity: Entity) -> "Sequence[Policy]":
+        """These rules with fewer nodes for `entity`, the fewest first. The first that has room decides."""
+
+    def unless_paused(self, entity: Entity, found: "PreemptionResult", now: int) -> "PreemptionResult":
+        """`found`, or a pause in its place if `entity` may not evict these victims at `now`."""
 
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""

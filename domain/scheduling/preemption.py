@@ -37,10 +37,13 @@ from ganger.domain.scheduling.reprieve import (
 )
 from ganger.domain.scheduling.victims import (
     DisruptionUnit,
+    UnitKind,
     allowances,
+    never_preempts,
     unit_priority,
     violating,
 )
+from ganger.domain.state.claims.unsupported import unsupported_choice, unsupported_claim
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -54,7 +57,7 @@ class PreemptionResult(msgspec.Struct, frozen=True):
 
     If the entity `waits`, it fits once `victims` have ended; victims that are not being deleted yet must be
     evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated nodes by Pod;
-    None means that the nominations do not change.
+    None means that the nominations do not change. With `pauses_until`, a pause of preemption begins.
     """
 
     text: str
@@ -62,6 +65,7 @@ class PreemptionResult(msgspec.Struct, frozen=True):
     fault: Fault | None = None
     victims: tuple[Pod, ...] = ()
     nominations: Mapping[str, str] | None = msgspec.field(default_factory=dict)
+    pauses_until: int | None = None
 
     @property
     def waits(self) -> bool:
@@ -121,10 +125,8 @@ def preempt_for_group(
     state = policy.state
     pods, root = [pod for pod, _ in members], state.group_of(entity.name)
     assert root is not None
-    # 1. Check that the group may evict. A gang of another system has no preemptionPolicy of its own, so in a
-    # real cluster each of its Pods can forbid preemption. Even then, `gpu/release` may offer victims.
-    deciding_pods = pods if root.foreign and state.schedules else ()
-    never = "Never" in (root.preemption_policy, *(pod.spec.preemption_policy for pod in deciding_pods))
+    # 1. Check that the group may evict. If not, `gpu/release` may still offer victims.
+    never = never_preempts(state, entity, pods)
     if never and not policy.evictable(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
     # 2. While earlier victims are still terminating on the nominated nodes, wait and evict no more.
@@ -143,12 +145,32 @@ def preempt_for_group(
     # 4. The policy chooses the victims among these units, and the nodes to nominate.
     chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, try_again), now)
     victims = _pods_of(chosen.victims)
-    return PreemptionResult(
-        texts.found_for_group(len(victims)),
-        PreemptionAnswer.VICTIMS,
-        victims=victims,
-        nominations=chosen.nominations,
-    )
+    text = texts.found_for_group(len(victims))
+    found = PreemptionResult(text, PreemptionAnswer.VICTIMS, victims=victims, nominations=chosen.nominations)
+    return _if_it_pays(policy, entity, members, found, now)
+
+
+def _if_it_pays(
+    policy: Policy, entity: Entity, members: Sequence[Member], found: PreemptionResult, now: int
+) -> PreemptionResult:
+    """`found`, unless ganger would refuse to bind `members` afterwards, or the policy pauses evictions."""
+    state, pods = policy.state, [pod for pod, _ in members]
+    if state.schedules and state.has_claims(pods):
+        usage = policy.room_for(entity, pods, now)
+        victims = DisruptionUnit(UnitKind.POD, 0, found.victims)
+        remove_units(state, usage, [victims], rules=pod_rules_apply(state, pods))
+        nodes = found.nominations or {}
+        nominated = [
+            (pod, shape, usage.columns.row[nodes[pod.key]]) for pod, shape in members if pod.key in nodes
+        ]
+        for _, shape, row in nominated:
+            if fits(usage, shape, row):
+                usage.assume(row, shape)
+        refusals = (unsupported_claim(state, pod) for pod, _, _ in nominated)
+        chosen = () if usage.claims is None else usage.claims.events()
+        if refusal := next(filter(None, refusals), None) or unsupported_choice(chosen):
+            return PreemptionResult(texts.preemption_in_vain(refusal))
+    return policy.unless_paused(entity, found, now)
 
 
 def reprieve_around(state: State, group: ClearedGroup) -> VictimChoice:
@@ -184,12 +206,11 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
     # 4. Nominate the node whose victims rank best.
     best = min(candidates, key=lambda each: each.order())
     victims = _pods_of(best.victims)
-    return PreemptionResult(
-        texts.found_for_pod(best.node, len(victims)),
-        PreemptionAnswer.VICTIMS,
-        victims=victims,
-        nominations={pod.key: best.node},
+    text = texts.found_for_pod(best.node, len(victims))
+    found = PreemptionResult(
+        text, PreemptionAnswer.VICTIMS, victims=victims, nominations={pod.key: best.node}
     )
+    return _if_it_pays(policy, entity, shaped(policy.state, [pod]), found, now)
 
 
 def candidates_for_pod(
@@ -343,6 +364,7 @@ def _ending_on(policy: Policy, nodes: set[str], priority: int) -> tuple[Pod, ...
         pod
         for pod in map(state.pods.__getitem__, state.evicted)
         if pod.deletion is not None  # an observed DisruptionTarget may be false, or lead to nothing
+        and pod.key not in state.gpu.setbacks.stuck
         and pod.node in nodes
         and pod.node in state.node_records
         and unit_priority(state, pod) <= highest

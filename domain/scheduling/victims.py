@@ -12,6 +12,7 @@ from typing import NamedTuple, TypeAlias
 from ganger.domain.kube.times import LATEST
 from ganger.domain.state.budgets import DisruptionBudget, allowance
 from ganger.domain.state.objects import POD_GROUP, TERMINAL_PHASES, Group, Pod
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 Allowances: TypeAlias = Sequence[tuple[DisruptionBudget, int]]
@@ -68,6 +69,18 @@ def units_below(state: State, priority: int) -> list[DisruptionUnit]:
     return (
         [unit for unit in units if all(map(state.may_evict, unit.pods))] if state.schedules else list(units)
     )
+
+
+def never_preempts(state: State, entity: Entity, pods: Iterable[Pod]) -> bool:
+    """Whether the preemption policy of `entity`, with its pending `pods`, is Never.
+
+    A gang of another system has no such policy of its own, so in a real cluster each of its Pods decides.
+    """
+    root = state.group_of(entity.name)
+    if root is not None and root.preemption_policy == "Never":
+        return True
+    pods_decide = root is None or (root.foreign and bool(state.schedules))
+    return pods_decide and any(pod.spec.preemption_policy == "Never" for pod in pods)
 
 
 def unit_priority(state: State, pod: Pod) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.messages import skipped
-from ganger.domain.state.gpu.minimum import leaders_are_enough
+from ganger.domain.state.gpu.minimum import lacks_task, leaders_are_enough
 from ganger.domain.state.group_forest import Chain
 from ganger.domain.state.incomplete_tree import flaw_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
@@ -24,6 +24,9 @@ _LEADER_WORKER_SET: Final = "leaderworkerset.sigs.k8s.io"
 _MINIMUM_RULE: Final = "must be a whole number of at least 1"
 BELOW_MINIMUM = QueueGate(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
+)
+_BELOW_TASK_MINIMUM: Final = QueueGate(
+    Lane.GATED, OWN_PLUGIN, "waiting for the minTaskMember pods of each task to appear in scheduling queue"
 )
 
 
@@ -54,6 +57,8 @@ def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
     # 4. Too few Pods exist for a quorum.
     if not state.forest.ready(root) and not leaders_are_enough(state, root):
         return BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
+    if lacks_task(state, root):
+        return _BELOW_TASK_MINIMUM
     # 5. All pending Pods are being deleted.
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)

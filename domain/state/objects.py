@@ -320,10 +320,12 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     priority: int = 0
     is_preempted: bool = False
     """Whether `pod` turned out to be a victim. Then its capacity is meant for the preemptor."""
+    owner: str | None = None
+    """`wanted_pods.owner_of` of `pod`: the job that may make the whole gang again."""
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """What a running gang lacks.
+    """What a gang lacks that has had Pods on nodes.
 
     `succeeded` counts, for each PodGroup, the members that have succeeded and that no Pod has replaced yet.
     Since `short_us`, these members and the members on nodes together have been fewer than its minimum.
@@ -370,6 +372,8 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     followers: tuple[Followers, ...] = ()
     preference: Rack | None = None
     """The topology that its job or its PodGroup of KAI prefers."""
+    task_minimums: tuple[tuple[str, int], ...] = ()
+    """Volcano's `minTaskMember`: how many Pods of each task belong to the minimum."""
 
     def followers_of(self, pod: Pod) -> Followers | None:
         return next((each for each in self.followers if each.leader == pod.name), None)

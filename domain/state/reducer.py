@@ -678,8 +678,10 @@ def _keep_condition(state: State, pod: Pod, at: int) -> bool:
 
 def _victim_priority_changed(state: State, group: Group, position: int) -> None:
     """Wake all entities if Pods below `group` are on nodes: as victims they have the priority of its root."""
-    if any(state.members_of(leaf).bound for leaf in state.leaves_of(group.kind, group.key)):
+    if bound := state.bound_below(group.kind, group.key):
         state.queue.change_kind(ChangeKind.FREED, position)
+    for pod in bound:
+        state.gpu.note_change(str(pod.node))
 
 
 # The rest
@@ -941,7 +943,7 @@ REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
     ev.DevicesDeallocated: _claim_decided,
     ev.PodNominated: _pod_nominated,
     ev.PodEvicted: _pod_evicted,
-    ev.NodesHeld: gpu.nodes_held,
+    **gpu.REDUCERS,
     ev.ClusterObserved: _cluster_observed,
     ev.PodPlaced: _pod_placed,
     ev.Advised: _advised,

@@ -391,6 +391,7 @@ class State:
             pod = pods[row]
             assert pod.node is not None
             self._count_on_node(pod.node, pod, count)
+        self.gpu.terminating = {pods[row].key: None for row in rows[leaving[rows]].tolist()}
         evicted = rows[table.exceptions.those(_is_evicted)[rows]]
         self.evicted = {pods[row].key: None for row in evicted.tolist()}
         assumed = rows[table.exceptions.those(lambda exceptions: exceptions.assumed is not None)[rows]]

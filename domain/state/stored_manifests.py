@@ -59,6 +59,9 @@ FOLLOWERS = "followers"
 """A field in the spec of an observed PodGroup: the members that are made only once another has its node.
 Each item has `leader`, the name of that Pod, and `count`. It can have `topologyKey` and a Pod's `spec`."""
 
+TASK_MINIMUMS = "taskMinimums"
+"""A field in the spec of an observed PodGroup: for each `task` of Volcano, the `count` in its minimum."""
+
 MOST_FOLLOWERS = 20_000
 """Of one gang. Each attempt makes a stand-in for each of them."""
 
@@ -191,7 +194,17 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         refusal=str(spec.get(REFUSED_BECAUSE, "")),
         followers=tuple(map(_followers, spec.get(FOLLOWERS, ()))),
         preference=_preference(spec.get(PREFERS)),
+        task_minimums=tuple(_task_minimums(spec.get(TASK_MINIMUMS))),
     )
+
+
+def _task_minimums(terms: object) -> Iterator[tuple[str, int]]:
+    for term in terms if isinstance(terms, list) else ():
+        match term:
+            case {"task": str(task), "count": int(count)} if 0 < count < 2**31:
+                yield task, count
+            case _:
+                continue
 
 
 def _preference(term: object) -> Rack | None:

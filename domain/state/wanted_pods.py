@@ -10,6 +10,14 @@ from ganger.domain.state.read_objects import ReadObjects
 
 JOB_NAME: Final = "batch.kubernetes.io/job-name"
 _JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
+_OWNERS: Final = {
+    _JOB_SET_NAME: "jobset.x-k8s.io",
+    "leaderworkerset.sigs.k8s.io/name": "leaderworkerset.x-k8s.io",
+    "training.kubeflow.org/job-name": "kubeflow.org",
+}
+"""By the label with which Pods name a job of an operator, the API group of that job."""
+_ENDED: Final = frozenset({"Complete", "Completed", "Failed", "FailureTarget", "Succeeded", "Suspended"})
+"""Conditions with which a job says that it makes no more Pods."""
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
@@ -23,8 +31,14 @@ class _Spec(msgspec.Struct):
     suspend: bool | None = None
 
 
+class _Condition(msgspec.Struct):
+    type: str = ""
+    status: str = ""
+
+
 class _Status(msgspec.Struct):
     succeeded: int = 0
+    conditions: tuple[_Condition, ...] = ()
 
 
 class _Controller(msgspec.Struct):
@@ -44,6 +58,39 @@ def final_controller_of(pod: Pod) -> str | None:
     return None if _JOB_SET_NAME in dict(pod.labels) else controller_of(pod)
 
 
+def owner_of(pod: Pod) -> str | None:
+    """The job of an operator that `pod` names, as `API group/namespace/name`."""
+    named = ((_OWNERS[key], name) for key, name in pod.labels if key in _OWNERS)
+    return next((f"{group}/{pod.namespace}/{name}" for group, name in named), None)
+
+
+def will_replace(objects: ReadObjects, lost: Vacancy) -> bool:
+    """Whether a job or a service is known that goes on making Pods in place of `lost`."""
+    if lost.owner is None:
+        return bool(pods_wanted(objects, lost.controller)) and not _has_ended(objects, lost.controller)
+    group, _, key = lost.owner.partition("/")
+    bodies = (some[key].body for kind, some in objects.items() if kind.endswith(f".{group}") and key in some)
+    return any(map(_goes_on, bodies))
+
+
+def _has_ended(objects: ReadObjects, controller: str | None) -> bool:
+    kind, _, key = (controller or "").partition("/")
+    return kind == "Job" and not _goes_on(objects["Job.batch"][key].body)
+
+
+def _goes_on(body: bytes) -> bool:
+    if (job := _read(body)) is None or job.metadata.deletion_timestamp or job.spec.suspend:
+        return False
+    return not any(each.status == "True" and each.type in _ENDED for each in job.status.conditions)
+
+
+def _read(body: bytes) -> _Controller | None:
+    try:
+        return msgspec.json.decode(body, type=_Controller)
+    except msgspec.ValidationError:
+        return None  # `why` reports the field that is wrong
+
+
 def pods_wanted(objects: ReadObjects, controller: str | None) -> int | None:
     """How many Pods `controller` wants at once: 0 if it is suspended or deleted, None if that is unknown."""
     kind, _, key = (controller or "").partition("/")
@@ -52,10 +99,8 @@ def pods_wanted(objects: ReadObjects, controller: str | None) -> int | None:
         return None
     if key not in of_kind:
         return 0
-    try:
-        found = msgspec.json.decode(of_kind[key].body, type=_Controller)
-    except msgspec.ValidationError:
-        return None  # `why` reports the field that is wrong
+    if (found := _read(of_kind[key].body)) is None:
+        return None
     spec, succeeded = found.spec, found.status.succeeded
     if found.metadata.deletion_timestamp or spec.suspend:
         return 0

@@ -46,7 +46,8 @@ class ForeignGang(NamedTuple):
     that may have no Pods while they wait. If they are not, `requests` can have what all its Pods request
     together. `not_judged` are the fields that it sets, that limit where its Pods go, and that are not read.
     `unplaceable` is a field that requires a topology, but names no node label. A gang `is_inferred` if its
-    object is for quota, and no user has asked for a gang.
+    object is for quota, and no user has asked for a gang. `task_minimums` has the Pods of each task that
+    belong to the minimum.
     """
 
     minimum: int | None
@@ -61,6 +62,7 @@ class ForeignGang(NamedTuple):
     unplaceable: str = ""
     is_inferred: bool = False
     preference: Rack | None = None
+    task_minimums: Mapping[str, int] = {}
 
 
 def size_in(pod: KeptPod, annotation: str) -> int | None:

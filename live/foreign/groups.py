@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
-from ganger.domain.state.stored_manifests import NEEDS_NO_POD, PREFERS, SYSTEM, preference_term
+from ganger.domain.state.stored_manifests import NEEDS_NO_POD, PREFERS, SYSTEM, TASK_MINIMUMS, preference_term
 from ganger.live.foreign.adapter import ForeignGang, SubGroup
 from ganger.live.observing.kept_objects import KeptMetadata
 
@@ -52,6 +52,9 @@ def groups_of(
             spec["requests"] = gang.requests
         if gang.not_judged and part is root:
             spec["notJudged"] = list(gang.not_judged)
+        if gang.task_minimums and part is root:
+            tasks = sorted(gang.task_minimums.items())
+            spec[TASK_MINIMUMS] = [{"task": task, "count": count} for task, count in tasks]
         if gang.priority_class:
             spec["priorityClassName"] = gang.priority_class
         own = msgspec.to_builtins(metadata)

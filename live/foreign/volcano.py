@@ -87,6 +87,7 @@ class Volcano(Adapter):
             requests={} if pod_sets else requests,
             not_judged=list(_not_judged(group.spec)),
             unplaceable=_hard_topology(group.spec),
+            task_minimums=_task_minimums(group.spec),
         )
 
     def gang_of(self, pod: KeptPod) -> str | None:
@@ -113,9 +114,13 @@ def _verdicts(status: _VolcanoStatus) -> Iterator[Verdict]:
         yield verdict_in(newest, _SCHEDULER)._replace(condition=SCHEDULED, status=scheduled)
 
 
-def _not_judged(spec: _VolcanoSpec) -> Iterator[str]:
+def _task_minimums(spec: _VolcanoSpec) -> dict[str, int]:
     """The minimum of a task counts only if those of all tasks do not exceed `minMember`."""
-    if spec.min_task_member and 0 < sum(spec.min_task_member.values()) <= spec.min_member:
+    return spec.min_task_member if 0 < sum(spec.min_task_member.values()) <= spec.min_member else {}
+
+
+def _not_judged(spec: _VolcanoSpec) -> Iterator[str]:
+    if _task_minimums(spec):
         yield MINIMUM_OF_TASKS
     if _is_hard(spec.network_topology):
         yield NETWORK_TOPOLOGY

@@ -321,7 +321,8 @@ class ObservedGangs:
         """
         groups = gang.groups
         ranked = [group.key for group in groups if group.key in self._priorities]
-        priority = self._priorities[next(filter(self._present.of, ranked), ranked[0])] if ranked else 0
+        deciding = list(filter(self._present.of, ranked)) or ranked[:1]
+        priority = max(map(self._priorities.__getitem__, deciding), default=0)
         for group in groups:
             manifest = group.manifest
             spec = self._terms.applied_to(
@@ -369,11 +370,11 @@ class ObservedGangs:
             yield from self.put_gang(named[0], gang)
 
     def _put_present(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
-        """A gang keeps its priority while a present Pod has it. Then it takes the lowest one of these."""
+        """A gang has the priority of its highest present Pod."""
         for group in self._present.put(key, pod):
             priorities = {each.priority for each in self._present.of(group)}
-            if priorities and self._priorities.get(group) not in priorities:
-                yield from self._set_priority(group, min(priorities))
+            if priorities and self._priorities.get(group) != max(priorities):
+                yield from self._set_priority(group, max(priorities))
             elif (named := self._gang_with.get(group)) is not None and self._gangs[named].gang.subgroups:
                 yield from self._record_groups(self._gangs[named])  # another subgroup may decide now
 

@@ -23,7 +23,7 @@ from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 6
+OBSERVER_REVISION: Final = 7
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]

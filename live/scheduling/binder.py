@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
 from typing import Final, TypeAlias
 
-from ganger.domain.log.events import BindingFailed, Payload, PodAssumed
+from ganger.domain.log.events import BindingFailed, NodeRefused, Payload, PodAssumed
 from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
 from ganger.live.scheduling.last_check import decision_about, missing_members, node_problem
-from ganger.live.scheduling.pod_requests import BIND, CHECK, PodRequests
+from ganger.live.scheduling.pod_requests import BIND, CHECK, PodRequests, binding_refused
 from ganger.live.scheduling.requests import ServerAnswer
 
 POSITION_ANNOTATION: Final = "ganger.dev/log-position"
@@ -76,6 +76,8 @@ class _Member:
         self.is_ready = self.has_passed = False
         self.failure: str | None = None
         """Why the Pod will not be bound."""
+        self.is_refused = False
+        """Whether the API server has refused this very binding."""
         self.may_land = position is None
         """Whether a binding request that got no clear answer may still succeed."""
         self._position = position
@@ -162,6 +164,7 @@ class _Member:
             return
         self.may_land |= not (is_dry or answer.is_refusal)
         if self.requests.refuses(CHECK if is_dry else BIND, answer):
+            self.is_refused = True
             self.fail(message)
 
 
@@ -196,7 +199,7 @@ class _Barrier:
             member.requests.cancel()
         self.members = left
 
-    def turn(self, turn_context: TurnContext, prepare: Prepare) -> list[BindingFailed]:
+    def turn(self, turn_context: TurnContext, prepare: Prepare) -> list[BindingFailed | NodeRefused]:
         state = turn_context.cluster.state
         # 1. Read the answers, and check each member against the current State.
         for member in self.members:
@@ -253,7 +256,7 @@ class _Barrier:
             for member in self.members:
                 member.fail(self._failure)
 
-    def _failed_bindings(self, state: State) -> Iterator[BindingFailed]:
+    def _failed_bindings(self, state: State) -> Iterator[BindingFailed | NodeRefused]:
         """Fail the bindings that can no longer succeed. Before the barrier, all members fail together."""
         failed = []
         for member in self.members:
@@ -271,5 +274,8 @@ class _Barrier:
             message = member.failure or f"Pod {pod.key} is being deleted"
             yield BindingFailed(group=pod.group, message=message, node=member.node, pod=pod.key, uid=pod.uid)
             member.requests.cancel()
+        for member, pod in failed if state.policy is not None else ():
+            if member.is_refused:
+                yield binding_refused(pod, member.node)
         gone = {member for member, _ in failed}
         self.members = [member for member in self.members if member not in gone]

@@ -1,7 +1,8 @@
 """Deletes the victims of logged preemptions, for as long as their preemptor is nominated.
 
 1. The preemptor's nominated Pods must pass a dry run of their binding. Until then nothing is deleted, because
-   a gang that an admission policy refuses could not use the freed capacity.
+   a gang that an admission policy refuses could not use the freed capacity. Under the policy `gpu`, a
+   refusal spares the victims and ends the nominations, so that the gang can try other nodes.
 2. The victim gets the condition DisruptionTarget, by which a Job can tell a preemption from a failure.
 3. The victim is deleted, with its uid and resourceVersion as preconditions.
 
@@ -10,17 +11,19 @@ resourceVersion, so a DELETE that arrives late fails. A true condition that anot
 changed.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from http import HTTPStatus
 from typing import Final
 
 from ganger.domain.kube.messages import PREEMPTED
-from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodUpdated
+from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodNominated, PodUpdated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
+from ganger.domain.state.state import State
 from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.disruptions import is_disrupted, is_disrupted_by_others, is_victim
 from ganger.live.scheduling.last_check import decision_about
-from ganger.live.scheduling.pod_requests import PodRequests
+from ganger.live.scheduling.pod_requests import CHECK, PodRequests, binding_refused
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
 _NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)
@@ -58,7 +61,9 @@ class Evictor:
             name: _Victim(turn_context, pod) for name, pod in pods.items() if name not in self._victims
         }
         can_bind = self._check_preemptors(turn_context)
-        spared = []
+        refused = {each.entity for each in self._dry_runs.values() if each.is_refused}
+        can_bind = {name: passed for name, passed in can_bind.items() if name not in refused}
+        facts: list[Payload] = []
         for name, pod in pods.items():
             victim = self._victims[name]
             # Revision 1 of the rules could choose a disrupted Pod of another scheduler without
@@ -67,8 +72,18 @@ class Evictor:
                 turn_context, can_bind=can_bind.get(victim.preemptor) if state.may_evict(pod) else None
             ):
                 del self._victims[name]
-                spared.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
-        return spared
+                facts.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
+        refused -= {victim.preemptor for victim in self._victims.values()}
+        return [*facts, *self._call_off(state, refused)]
+
+    def _call_off(self, state: State, preemptors: set[str]) -> Iterator[Payload]:
+        """End the nominations of `preemptors`, whose dry runs were refused and whose victims are spared."""
+        for name, dry_run in list(self._dry_runs.items()):
+            if dry_run.entity in preemptors:
+                pod = state.pods[self._dry_runs.pop(name).key]
+                yield PodNominated(pod=pod.key, uid=pod.uid, group=pod.group, node=None)
+                if dry_run.is_refused:
+                    yield binding_refused(pod, str(pod.nominated))
 
     def close(self) -> None:
         for victim in self._victims.values():
@@ -96,11 +111,16 @@ class _DryRun:
     def __init__(self, turn_context: TurnContext, pod: Pod, entity: str) -> None:
         self._requests = PodRequests(turn_context, pod, entity)
         self._node = str(pod.nominated)
-        self._has_passed = False
+        self.key, self.entity = pod.key, entity
+        self._has_passed = self.is_refused = False
 
     def turn(self, turn_context: TurnContext) -> bool:
         if (answered := self._requests.answer(turn_context.now)) is not None:
-            self._has_passed = answered[1].ok
+            answer = answered[1]
+            self._has_passed = answer.ok
+            is_about_pod = answer.ok or answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND)
+            if not is_about_pod and turn_context.cluster.state.policy is not None:
+                self.is_refused |= self._requests.refuses(CHECK, answer)
         if not self._has_passed and self._requests.may_ask(turn_context.now):
             self._requests.bind(turn_context, self._node, {}, is_dry=True)
         return self._has_passed

@@ -12,6 +12,7 @@ from http import HTTPStatus
 from typing import Any, Final, Literal
 
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.objects import Pod
 from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
@@ -28,6 +29,10 @@ ERRORS_LAST_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
 """A dry run fails soon, to free capacity for other gangs. A failed binding leaves a partial gang."""
 
 log = logging.getLogger("ganger.scheduler")
+
+
+def binding_refused(pod: Pod, node: str) -> NodeRefused:
+    return NodeRefused(group=pod.group, node=node, pod=pod.key, reason=BINDING_REFUSED, uid=pod.uid)
 
 
 class PodRequests:

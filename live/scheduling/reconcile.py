@@ -17,8 +17,10 @@ from ganger.domain.state.state import State
 from ganger.live.observing.observed_manifests import read_as
 from ganger.live.observing.observer import UNREADABLE, Observation
 from ganger.live.observing.verdicts import ADMITTED
+from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.live.reading.needed_kinds import OWN
 from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListPart
+from ganger.live.reporters.kubelet import is_rejection
 
 
 class _PodScheduler(msgspec.Struct, rename="camel"):
@@ -37,6 +39,8 @@ class Reconciling:
         self._scheduler_names = () if state.observed is None else state.observed.schedules
         self._bound_or_deleted: set[str] = set()
         """Pods that this batch has bound or deleted."""
+        self._rejected: set[str] = set()
+        """Pods whose rejection by the kubelet is in this batch."""
         self._added: dict[str, bool] = {}
         """The Pods that this batch has added, and whether they are ganger's."""
         self._joined_groups: set[str | None] = set()
@@ -57,11 +61,26 @@ class Reconciling:
                     continue
                 case ev.PodUpdated() if fact.node is not None and self._is_assumed(fact.key):
                     yield from self._binding_outcome(fact.key, fact.node)
+                case ev.ObjectObserved(kind=POD_STATUS.name):
+                    yield fact
+                    yield from self._rejection(fact)
+                    continue
                 case ev.PodNominated() if self._is_ours(fact.pod):
                     continue
                 case ev.VerdictObserved() if self._is_echo(fact):
                     continue
             yield fact
+
+    def _rejection(self, seen: ev.ObjectObserved) -> Iterator[ev.NodeRefused]:
+        """The fact for a Pod of ganger that its kubelet has just rejected, if the policy uses that."""
+        pod, status = self._state.pods.get(seen.key), msgspec.json.decode(seen.object)["status"]
+        if self._state.policy is None or pod is None or pod.uid != seen.uid or not self._is_ours(pod.key):
+            return
+        is_new = pod.node is not None and not pod.terminal and pod.key not in self._rejected
+        if is_new and status.get("phase") == "Failed" and is_rejection(status):
+            self._rejected.add(pod.key)
+            reason = status.get("reason") or "Rejected"
+            yield ev.NodeRefused(group=pod.group, node=str(pod.node), pod=pod.key, reason=reason, uid=pod.uid)
 
     def _is_assumed(self, key: str) -> bool:
         return key in self._state.assumed and key not in self._bound_or_deleted

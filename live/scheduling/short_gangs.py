@@ -1,7 +1,7 @@
 """Finds the gangs that are short: some members are bound, but fewer than the minimum.
 
-If no member is pending, members that have succeeded count too. A gang is not evaluated while members are
-being bound or deleted, or while capacity is reserved for the Pods that follow a leader.
+If no member is pending, members that have succeeded count too. Stuck members do not. A gang is not evaluated
+while other members are being bound or deleted, or while capacity is reserved for followers.
 """
 
 from collections import Counter
@@ -11,6 +11,7 @@ from typing import Final
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gpu.vacancies import stuck_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
@@ -51,6 +52,7 @@ class ShortGangs:
                 continue
             root, sentence = state.group_of(name), ""
             pods = [] if root is None or root.parent else state.bound_below(root.kind, root.key)
+            pods = [pod for pod in pods if pod.key not in state.gpu.setbacks.stuck]
             if any(pod.assumed is not None or pod.deletion is not None for pod in pods):
                 continue
             if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
@@ -69,4 +71,5 @@ class ShortGangs:
 
 
 def _count(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
-    return tree.toward_minimum(lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf])
+    stuck = stuck_members(state)
+    return tree.toward_minimum(lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf])

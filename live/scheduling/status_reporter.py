@@ -11,7 +11,9 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeAlias
 
 from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
+from ganger.domain.explaining.setbacks import setback_told
 from ganger.domain.kube.messages import (
+    AVOIDED_NODES_MESSAGE,
     HELD_ROOM_MESSAGE,
     RELEASED_MESSAGE,
     preempted_by,
@@ -19,7 +21,8 @@ from ganger.domain.kube.messages import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import reservations, reservations_blocking
+from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes
+from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, reservations, skipped_by
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -35,6 +38,12 @@ from ganger.worker.cluster import Cluster
 
 SHORT: Final = What("GangShort", "Warning", "Binding")
 IGNORED: Final = What("TopologyIgnored", "Warning", "Scheduling")
+_SETBACKS: Final = {
+    ev.PodStuck: What("PodStuck", "Warning", "Scheduling"),
+    ev.NodeRefused: What("NodeAvoided", "Warning", "Scheduling"),
+    ev.PreemptionPaused: What("PreemptionPaused", "Warning", "Preempting"),
+    ev.HoldPaused: What("HoldPaused", "Normal", "Scheduling"),
+}
 SETTLE_US: Final = 2 * SECOND
 """How long a gang is gated before its Pods report it. Mostly, the missing members are just being created."""
 REMIND_EVERY_US: Final = 30 * 60 * SECOND
@@ -131,11 +140,23 @@ class StatusReporter:
                 self._pods.forget(key)
                 if (pod := state.pods.get(key)) is not None and pod.uid == payload.uid:
                     self._add_event(state, pod, payload, now)
+            case ev.PodStuck() | ev.NodeRefused():
+                if (pod := state.pods.get(payload.pod)) and pod.uid == payload.uid and state.may_evict(pod):
+                    self._add_setback([pod], "This Pod", payload, now)
+                return () if payload.group is None else (payload.group,)
+            case ev.PreemptionPaused() | ev.HoldPaused():
+                if (entity := state.queue.entities.get(payload.entity)) is not None:
+                    self._add_setback(state.pending_of(entity), "This job", payload, now)
+                return ()
             case _:
                 return ()
         if pod is None or pod.deletion is not None or state.entity_of(pod) is None:
             self._pods.forget(key)
         return () if payload.group is None else (payload.group,)
+
+    def _add_setback(self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int) -> None:
+        for pod in pods:
+            self._events.add(pod, _SETBACKS[type(setback)], f"{who} {setback_told(setback)}.", now)
 
     def _add_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
         match payload:
@@ -175,7 +196,7 @@ class StatusReporter:
                 by_entity.pop(name, None)
         for name, entity in entities.items():
             # A reservation can begin or end without a new attempt, and the condition must follow it.
-            is_blocked = has_reservations and bool(reservations_blocking(state, name, entity.priority, now))
+            is_blocked = has_reservations and is_kept_off_nodes(state, entity, now)
             seen = entity.changed, entity.last_attempt, entity.errors, entity.gate, is_blocked
             if self._seen.get(name) != seen:
                 self._seen[name] = seen
@@ -195,7 +216,9 @@ class StatusReporter:
     def _report_pods(self, state: State, entity: Entity, now: int) -> None:
         """Queue the status of the pending Pods of `entity`. If it is gated, they also get an Event."""
         short = self._short_gangs.sentences.get(entity.name, "")
-        held = HELD_ROOM_MESSAGE if reservations_blocking(state, entity.name, entity.priority, now) else ""
+        held = HELD_ROOM_MESSAGE if is_kept_off_nodes(state, entity, now) else ""
+        if _avoids_nodes(state, entity, now):
+            held = f"{held} {AVOIDED_NODES_MESSAGE}"
         for pod in state.pending_of(entity):
             wanted = wanted_of(state, entity, pod, short, held)
             if wanted is not None:
@@ -242,6 +265,12 @@ def with_cause(message: str, cause: str) -> str:
     message = message.removesuffix(".") + "."
     because = cut(f" Because: {cause}", max(NOTE_BYTES // 2, NOTE_BYTES - len(message.encode())))
     return cut(message, NOTE_BYTES - len(because.encode())) + because
+
+
+def _avoids_nodes(state: State, entity: Entity, now: int) -> bool:
+    if entity.gate is not None:
+        return False
+    return bool(closed_nodes(state, entity.namespace, now) or skipped_by(state, entity, now))
 
 
 def _is_ours(state: State, pod: Pod) -> bool:

@@ -6,6 +6,7 @@ from typing import Final
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, Payload
+from ganger.domain.state.gpu.stuck import newly_stuck
 from ganger.domain.state.state import State
 from ganger.live.recording.arrivals import Arrival
 from ganger.live.recording.handover import SchedulerRole
@@ -95,6 +96,10 @@ class Term:
             configured = self._configuring.due()
         if configured:
             commit(configured)
+        with cluster.lock:
+            stuck = newly_stuck(cluster.state, cluster.clock.now())
+        if stuck:
+            commit(stuck)
         with cluster.lock:
             position_before = cluster.position
             self._decider.decide_due()

@@ -133,7 +133,9 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             found = list(map(_split, ev.subjects(event.payload)))
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]
-        case other if isinstance(other, ev.SchedulerConfigured | ev.NodesHeld | ev.ObservedPayload):
+        case other if isinstance(
+            other, ev.SchedulerConfigured | ev.NodesHeld | ev.Setback | ev.ObservedPayload
+        ):
             found = []
         case fact:
             kind = ev.kind_of(fact)

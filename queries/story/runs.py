@@ -230,8 +230,10 @@ def _result(
             return ("attempt", payload.entity), (payload.entity, payload.outcome, messages)
         case ev.Advised():
             return ("advice", payload.entity), (payload.outcome, payload.agreement, finding_in(payload))
-        case ev.NodesHeld():
+        case ev.NodesHeld() | ev.PreemptionPaused() | ev.HoldPaused():
             return None, payload.entity
+        case ev.PodStuck() | ev.NodeRefused():
+            return None, payload.pod
         case ev.VerdictObserved():
             said = payload.condition, payload.status, payload.reason, payload.message
             return (payload.subject, payload.condition), said

@@ -37,6 +37,7 @@ from ganger.domain.log.events import (
     PodNominated,
     PodUpdated,
     SchedulerConfigured,
+    Setback,
     Updated,
     kind_of,
     subjects,
@@ -178,7 +179,7 @@ class _Validation:
                 pass
             case PodBound() | PodAssumed() | PodNominated() | PodEvicted() | BindingFailed():
                 pass
-            case other if isinstance(other, ClaimChange | ObservedPayload):
+            case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
                 pass
             case unknown:
                 assert_never(unknown)
@@ -229,7 +230,7 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             return earlier
         case Added() | Updated() | Deleted() | PodAdded() | PodUpdated() | PodDeleted() | NodesHeld():
             return None
-        case other if isinstance(other, ClaimChange | ObservedPayload):
+        case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
             return None
         case unknown:
             assert_never(unknown)

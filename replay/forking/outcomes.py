@@ -32,6 +32,7 @@ from ganger.domain.log.events import (
     PodNominated,
     PodUpdated,
     SchedulerConfigured,
+    Setback,
     Updated,
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
@@ -187,7 +188,7 @@ class OutcomeTracker:
                     pass
                 case GroupAttempted() | PodAssumed() | PodNominated() | NodesHeld():
                     pass
-                case other if isinstance(other, ClaimChange | ObservedPayload):
+                case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
                     pass
 
     def _follow_orphan(self, pod: Pod | None, key: str, entity: str, at: int) -> None:

@@ -112,7 +112,7 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             return True
         case ev.GroupAttempted() | ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.PodAssumed():
             return False  # a decision of another scheduler
-        case other if isinstance(other, ev.ClaimChange | ev.NodesHeld | ev.ObservedPayload):
+        case other if isinstance(other, ev.ClaimChange | ev.NodesHeld | ev.Setback | ev.ObservedPayload):
             return False  # decided or observed in another cluster, not requested
         case unknown:
             assert_never(unknown)

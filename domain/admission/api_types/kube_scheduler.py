@@ -62,6 +62,7 @@ class Ganger(Struct):
     hold_factor: Opaque | None = None
     hold_for_lost_member: str | None = None
     release_short_gang_after: str | None = None
+    stuck_after: str | None = None
     retry: str | None = None
     siblings: str | None = None
 

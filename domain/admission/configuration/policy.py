@@ -23,6 +23,7 @@ _DURATIONS: Final = {
     "holdAfter": "hold_after",
     "holdForLostMember": "hold_for_lost_member",
     "releaseShortGangAfter": "release_short_gang_after",
+    "stuckAfter": "stuck_after",
 }
 
 

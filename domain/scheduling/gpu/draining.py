@@ -1,13 +1,13 @@
 """Which nodes will have capacity soonest for some Pods, if nothing new starts there.
 
-The Pods of a node are removed in the order of their expected ends, until the node's share of the waiting Pods
-fits. The node is expected to be ready when the last of the removed Pods ends.
+The Pods of a node are removed in the order of their expected ends. Each time one more waiting Pod fits, the
+node has a place, which is ready when the last removed Pod ends. The Pods get the places that are ready first.
 """
 
 from bisect import bisect_left
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
@@ -17,9 +17,9 @@ from ganger.domain.kube.resources import GPU_DEVICES, PODS
 from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.greedy import Numbers
-from ganger.domain.nodes.node_columns import Rows, Whole
+from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import Placed, forget_assumed, run_tree
@@ -27,9 +27,6 @@ from ganger.domain.scheduling.reprieve import remove_units, restore_units
 from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-
-HAS_ROOM: Final = -NEVER
-"""The expected end where no Pod is in the way."""
 
 
 class Wanted(NamedTuple):
@@ -52,7 +49,7 @@ def soonest_for_shape(
     state: State, usage: NodeUsage, wanted: Wanted, domains: Iterable[Rows] | None = None
 ) -> list[NodeReservation]:
     """The capacity for the `wanted` Pods, all in one of `domains`; empty if there would never be enough."""
-    return shares_for_shape(Forecast(state, state.at), usage, wanted, domains)[0]
+    return shares_for_shape(Forecast(state, state.at, wanted.gang), usage, wanted, domains)[0]
 
 
 def shares_for_shape(
@@ -60,40 +57,46 @@ def shares_for_shape(
     usage: NodeUsage,
     wanted: Wanted,
     domains: Iterable[Rows] | None,
-    among: Collection[str] | None = None,
+    held: Mapping[str, int] | None = None,
 ) -> tuple[list[NodeReservation], int]:
-    """Like `soonest_for_shape`, with the expected end. Nodes not in `among` count only if ready now."""
+    """Like `soonest_for_shape`, with the expected end. Places beyond the `held` count only if ready now."""
     shape = by_count(forecast.state, wanted.shape)
     ask = usage.ask(shape)
     if ask.unknown or not len(usage):
         return [], NEVER
-    # 1. Find how many Pods each node can take, and when it is expected to be ready.
-    pods, ready = _ready(forecast, usage, wanted._replace(shape=shape))
-    usable = eligibility(usage, shape).allowed & (pods > 0)
-    if among is not None:
-        usable &= usage.columns.mask(among) | (ready == HAS_ROOM)
+    # 1. Find when each place of each node is expected to be ready.
+    ready = _ready(forecast, usage, wanted._replace(shape=shape))
+    if held is not None:
+        counts = np.zeros(len(usage), dtype=np.int64)
+        for node in held.keys() & usage.columns.row.keys():
+            counts[usage.columns.row[node]] = held[node]
+        ready[(np.arange(len(ready))[:, np.newaxis] >= counts) & (ready != HAS_ROOM)] = NEVER
+    usable = eligibility(usage, shape).allowed
     # Pods without GPUs keep off the nodes that have some, as when they are placed.
-    gpu_node_penalty = np.zeros_like(pods) if ask.gpus else usage.columns.has_gpus.astype(np.int64)
+    gpu_node_penalty = (usage.columns.has_gpus & (not ask.gpus)).astype(np.int64)
     free = sum((usage.free(column) for column, _ in ask.gpus), gpu_node_penalty)
-
-    def first_for_all(rows: Rows, key: Whole) -> Rows:
-        ranked = rows[key.argsort(kind="stable")]
-        return ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
-
     choices = []
     for rows in [np.flatnonzero(usable)] if domains is None else (each[usable[each]] for each in domains):
-        if pods[rows].sum() >= wanted.pods:
-            # 2. In each domain, take the nodes that are ready first, until they can take all Pods.
-            chosen = first_for_all(rows, ready[rows])
-            end = int(ready[chosen[-1]])
-            # 3. If more nodes are ready by then, prefer the nodes with the fewest free GPUs.
-            if len(in_time := rows[ready[rows] <= end]) > len(chosen):
-                just_taken = [_just_taken(forecast, usage.names[row], wanted) for row in in_time.tolist()]
-                chosen = first_for_all(in_time, free[in_time] + np.array(just_taken))
-            choices.append((end, int(free[chosen].sum()), chosen.tolist()))
+        # 2. In each domain, find when enough places are ready.
+        places = ready[:, rows]
+        if places.size < wanted.pods:
+            continue
+        if (end := int(np.partition(places, wanted.pods - 1, axis=None)[wanted.pods - 1])) == NEVER:
+            continue
+        # 3. If more places are ready by then, prefer the nodes with the fewest free GPUs.
+        in_time = np.count_nonzero(places <= end, axis=0)
+        chosen, pods = rows[in_time > 0], in_time[in_time > 0]
+        if pods.sum() > wanted.pods:
+            just_taken = [_just_taken(forecast, usage.names[row], wanted) for row in chosen.tolist()]
+            ranked = (free[chosen] + np.array(just_taken)).argsort(kind="stable")
+            ranked = ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
+            chosen, pods = chosen[ranked], pods[ranked]
+            pods[-1] -= pods.sum() - wanted.pods
+        choices.append((end, int(free[chosen].sum()), chosen.tolist(), pods.tolist()))
     # 4. Take the domain that is ready first.
-    end, _, best = min(choices, default=(NEVER, 0, []))
-    return [NodeReservation(usage.names[row], wanted.shape, int(pods[row])) for row in best], end
+    end, _, best, numbers = min(choices, default=(NEVER, 0, [], []))
+    shares = zip(best, numbers, strict=True)
+    return [NodeReservation(usage.names[row], wanted.shape, number) for row, number in shares], end
 
 
 def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
@@ -109,8 +112,8 @@ def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
     )
 
 
-def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> tuple[Numbers, Numbers]:
-    """For each node: how many of the gang's Pods it can take, and when it is expected to be ready."""
+def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> Numbers:
+    """When each place for the gang's Pods is expected to be ready, or NEVER: shape (places, N)."""
     state, now, columns = forecast.state, forecast.now, usage.columns
     asked = [(columns.column[PODS], 1), *usage.ask(wanted.shape).columns]
     named = tuple((columns.resources[column], amount) for column, amount in asked)
@@ -120,38 +123,41 @@ def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> tuple[Number
     most = 1 if wanted.shape.host_ports else min(most, wanted.pods)
     root = state.group_of(wanted.gang)
     gang = wanted.gang if root is not None and state.has_bound(root) else ""
-    known, changed = cache_by_node(state, (gang, named, most))
-    if "table" not in known:
-        known.update(free=free, table=np.full((5, len(usage)), -NEVER, dtype=np.int64))
-    # Only the rows that are outdated are computed again.
-    pods, since, deadline, valid_from, valid_until = table = known["table"]
-    outdated = (free != known["free"]).any(axis=0) | (now < valid_from) | (valid_until < now)
+    known, changed = cache_by_node(state, (gang, named, most, forecast.evicts_below))
+    if "times" not in known:
+        times, valid = (np.full(size, -NEVER) for size in ((2, most, len(usage)), (2, len(usage))))
+        known.update(free=free, times=times, valid=valid)
+    # Only the nodes that are outdated are computed again.
+    (since, deadline), valid = known["times"], known["valid"]
+    outdated = (free != known["free"]).any(axis=0) | (now < valid[0]) | (valid[1] < now)
     outdated[[columns.row[node] for node in changed if node in columns.row]] = True
     for row in np.flatnonzero(outdated).tolist():
         node = columns.names[row]
-        share, last = _share_of(forecast.endings(node, gang), named, free[:, row].tolist(), most)
-        times = (0, HAS_ROOM) if last is None else (last.since_us, last.deadline_us)
-        table[:, row] = share, *times, *forecast.of_node(node)[1:3]
+        places = _places(forecast.endings(node, gang), named, free[:, row].tolist(), most)
+        since[:, row], deadline[:, row] = zip(*places, strict=True) if most else ((), ())
+        valid[:, row] = forecast.of_node(node)[1:3]
     changed.clear()
     known["free"] = free
-    # This is `Ending.expected_end`, for the last blocking Pod of every node at once.
-    return pods, np.minimum(2 * now - since, deadline)
+    # This is `Ending.expected_end`, for the last blocking Pod of every place at once.
+    ready: Numbers = np.minimum(2 * now - since, deadline)
+    return ready
 
 
-def _share_of(
+def _places(
     endings: Sequence[Ending], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
-) -> tuple[int, Ending | None]:
-    """How many Pods fit on a node after all its `endings`, and the last ending that they must wait for."""
-    free_after = [free]
+) -> list[tuple[int, int]]:
+    """For each of `most` places on a node, `since_us` and `deadline_us` of the last ending that it needs."""
+
+    def fitting(room: Sequence[int]) -> int:
+        return min(most, *(has // each for has, (_, each) in zip(room, asked, strict=True)))
+
+    places = [(0, HAS_ROOM)] * fitting(free)
     for each in endings:
-        free_after.append(
-            [room + each.takes.get(name, 0) for room, (name, _) in zip(free_after[-1], asked, strict=True)]
-        )
-    fitting = [
-        min(most, *(has // each for has, (_, each) in zip(room, asked, strict=True))) for room in free_after
-    ]
-    endings_needed = fitting.index(fitting[-1])
-    return max(fitting[-1], 0), endings[endings_needed - 1] if endings_needed else None
+        if len(places) == most:
+            break
+        free = [room + each.takes.get(name, 0) for room, (name, _) in zip(free, asked, strict=True)]
+        places += [(each.since_us, each.deadline_us)] * (fitting(free) - len(places))
+    return places + [(-NEVER, NEVER)] * (most - len(places))
 
 
 def places_for_tree(
@@ -188,5 +194,5 @@ def places_for_tree(
 
 def in_the_way(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:
     """For each node of `shares`, the Pods that must end before the share is free; empty if it is free now."""
-    found = Forecast(state, state.at).in_the_way(gang, shares)
+    found = Forecast(state, state.at, gang).in_the_way(gang, shares)
     return {node: [state.pods[each.pod.key] for each in endings] for node, endings in found.items()}

@@ -3,6 +3,9 @@
 Nobody knows when a job ends, but young jobs mostly end before old ones. So a Pod is expected to run as long
 again as it has run, but not past its deadline. That estimate moves with time, yet the order of the Pods on a
 node changes only when an estimate reaches a deadline. So each `NodeForecast` is cached until then.
+
+A Pod that runs on, as in a Deployment, ends only at a deadline. A stuck Pod never ends. A Pod that the gang
+may evict is not in its way.
 """
 
 from collections.abc import Hashable, Iterable
@@ -11,11 +14,14 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import LATEST
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
+from ganger.domain.scheduling.victims import never_preempts, unit_priority
 from ganger.domain.state.deadlines import deadline_of, limits_revision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
 NEVER: Final = 4 * LATEST
+HAS_ROOM: Final = -NEVER
+"""The expected end where no Pod is in the way."""
 
 
 class Ending(NamedTuple):
@@ -49,7 +55,7 @@ def ends_by_itself(pod: Pod) -> bool:
 def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
     """`Residents.derived`, emptied when the nodes change, or an object that may set a deadline."""
     known, changed = state.residents.derived(about)
-    columns, revision = state.nodes.arranged(), limits_revision(state)
+    columns, revision = state.nodes.arranged(), (limits_revision(state), state.observed)
     if known.get("columns") is not columns or known["revision"] != revision:
         known.clear()
         known.update(columns=columns, revision=revision)
@@ -57,11 +63,12 @@ def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[st
 
 
 class Forecast:
-    """The expected ends in `state`, seen at `now`."""
+    """The expected ends in `state`, seen at `now` by the entity `gang`."""
 
-    def __init__(self, state: State, now: int) -> None:
+    def __init__(self, state: State, now: int, gang: str = "") -> None:
         self.state, self.now = state, now
-        known, changed = cache_by_node(state, Forecast)
+        self.evicts_below = _evicts_below(state, gang, now)
+        known, changed = cache_by_node(state, (Forecast, self.evicts_below))
         self._nodes: dict[str, NodeForecast] = known.setdefault("nodes", {})
         while changed:
             self._nodes.pop(changed.pop(), None)
@@ -93,7 +100,7 @@ class Forecast:
         blockers = []
         for each in self.endings(node, gang):
             if any(amount > 0 and name in each.takes for name, amount in missing.items()):
-                blockers.append(each)
+                blockers += [each] if each.deadline_us != HAS_ROOM else []
                 missing = {name: amount - each.takes.get(name, 0) for name, amount in missing.items()}
         drained.clear()  # a node can outlast many gangs
         drained[key] = blockers, all(amount <= 0 for amount in missing.values())
@@ -101,20 +108,37 @@ class Forecast:
 
     def _make(self, node: str) -> NodeForecast:
         state, now, endings, until = self.state, self.now, [], NEVER
-        for pod in filter(ends_by_itself, map(state.pods.__getitem__, state.residents.on(node))):
+        stuck, below = state.gpu.setbacks.stuck, self.evicts_below
+        for pod in (state.pods[key] for key in state.residents.on(node) if key not in stuck):
             since, deadline = _since(pod), deadline_of(state, pod, now)
-            if since is None or since > now or (deadline is not None and pod.started_us is None):
+            if below is not None and unit_priority(state, pod) < below and state.may_evict(pod):
+                since, deadline = 0, HAS_ROOM
+            elif not ends_by_itself(pod):
+                if deadline is None:
+                    continue
+                since = -LATEST
+            elif since is None or since > now or (deadline is not None and pod.started_us is None):
                 until = now  # its times still move with the clock
             takes = {name: int(amount) for name, amount in ((PODS, 1), *state.shape_of(pod).requests)}
             since = now if since is None else min(since, now)
             endings.append(Ending(pod, since, NEVER if deadline is None else deadline, takes))
         # The order is valid until a deadline passes, or until some Pod's estimate reaches a deadline.
-        for deadline in {each.deadline_us for each in endings} - {NEVER}:
+        for deadline in {each.deadline_us for each in endings} - {NEVER, HAS_ROOM}:
             reached = ((deadline + each.since_us) // 2 for each in endings)
             until = min(until, deadline, *(at for at in reached if at >= now))
         # Between equal estimates, the order is the one that they have a moment later.
         endings.sort(key=lambda each: (each.expected_end(now), each.expected_end(now + 1), each.pod.arrival))
         return NodeForecast(endings, now, until, state.nodes.free(node), {})
+
+
+def _evicts_below(state: State, gang: str, now: int) -> int | None:
+    """The priority of the entity `gang` if it may preempt at `now`, and there are lower priorities."""
+    entity, pause = state.queue.entities.get(gang), state.gpu.setbacks.preemptions.get(gang)
+    if entity is None or (pause is not None and now < pause.until_us):
+        return None
+    if min((*state.bound_priorities, *state.group_priorities), default=entity.priority) >= entity.priority:
+        return None
+    return None if never_preempts(state, entity, state.pending_of(entity)) else entity.priority
 
 
 def _asked(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:

@@ -1,7 +1,7 @@
 """Which capacity one gang would hold, and how a hold in the log becomes reservations on nodes."""
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from typing import Final, NamedTuple
 
@@ -9,10 +9,8 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.devices.device_usage import DeviceUsage
-from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.log.events import HeldRoom
-from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
@@ -20,14 +18,15 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, Dy
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu import avoided_nodes
+from ganger.domain.scheduling.gpu.contested_nodes import could_take
 from ganger.domain.scheduling.gpu.draining import (
-    HAS_ROOM,
     Wanted,
     by_count,
     places_for_tree,
     shares_for_shape,
 )
-from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast
+from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, reserve
 from ganger.domain.scheduling.group_to_try import GroupToTry
@@ -47,19 +46,20 @@ class HoldChoice(NamedTuple):
 
 
 NO_ROOM: Final = HoldChoice((), NEVER)
-_ONE_DEVICE: Final = PodShape(requests=((GPU_DEVICES, 1),))
 
 
 class Candidate:
     """A refused `entity` that looks for nodes to hold. It may not use the capacity that is `kept`.
 
-    `eligible` are the nodes that could take one of its Pods if they were empty.
+    `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those of them
+    that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and none of
+    the nodes `avoided`: those that have refused it, unless it cannot do without them.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
         state = forecast.state
         self._forecast, self._entity, self._kept = forecast, entity, kept
-        self._choices: dict[tuple[str, ...] | None, HoldChoice] = {}
+        self._choices: dict[tuple[HeldRoom, ...] | None, HoldChoice] = {}
         self._pods = members_of(state, entity) if len(state.nodes) else []
         self._members = _by_count(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
@@ -67,12 +67,17 @@ class Candidate:
         self._config = state.config if self._is_plain() else None
         self._wrong_gpus = _with_wrong_gpus(state, usage, self._pods)
         self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
+        with_gpus = self.eligible.copy()
         for shape in {shape.without_claims for shape in self._shapes}:
-            ask = usage.ask(shape)
-            mask = eligibility(usage, shape).allowed & (not ask.unknown)
-            for column, amount in ask.columns:
-                mask &= usage.allocatable[column] >= amount
-            self.eligible |= mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
+            mask = could_take(usage, shape)
+            mask = mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
+            self.eligible |= mask
+            with_gpus |= mask & bool(usage.ask(shape).gpus)
+        self.contested = with_gpus if with_gpus.any() else self.eligible
+        self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
+        self.avoided = [each.node for each in avoided_nodes.refusals_of(state, entity)]
+        if self.avoided and not self._choose(None).room:
+            self.avoided = []
 
     def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":
         """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""
@@ -84,22 +89,29 @@ class Candidate:
 
     def _is_plain(self) -> bool:
         state = self._forecast.state
+        if state.gpu.setbacks.refusals or state.gpu.setbacks.device_errors:
+            return False
         return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
 
-    def soonest(self, among: tuple[str, ...] | None = None) -> HoldChoice:
-        """The capacity expected to be free first. With `among`, other nodes count only if free now."""
-        if among not in self._choices:
-            self._choices[among] = self._choose(among)
-        return self._choices[among]
+    def soonest(self, held: tuple[HeldRoom, ...] | None = None) -> HoldChoice:
+        """The capacity expected to be free first. Capacity beyond what is `held` counts only if free now."""
+        if held not in self._choices:
+            nodes = None if held is None else Counter(each.node for each in held for _ in range(each.pods))
+            self._choices[held] = self._choose(nodes)
+        return self._choices[held]
 
-    def _choose(self, among: Collection[str] | None) -> HoldChoice:
+    def _choose(self, held: Mapping[str, int] | None) -> HoldChoice:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
         if not self.eligible.any() or (not entity.is_pod and _will_lack_pods(state, entity, pods)):
             return NO_ROOM
-        # 1. Leave out nominated and kept capacity, and GPUs that do not match the claims.
+        # 1. Leave out nominated and kept capacity, avoided nodes, and GPUs that do not match the claims.
         usage = usage_with_nominated(state, entity.priority, pods)
         reserve(usage, self._kept)
-        _leave_out_gpus(usage, self._wrong_gpus)
+        avoided_nodes.leave_out(usage, self.avoided)
+        avoided_nodes.leave_out_devices(usage, self._closed)
+        avoided_nodes.leave_out_claimed_gpus(
+            usage, map(usage.names.__getitem__, np.flatnonzero(self._wrong_gpus))
+        )
         root = _to_try(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
         is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
@@ -110,15 +122,15 @@ class Candidate:
             domains = None if key is None else usage.columns.domains(key)
             rows = None if domains is None else map(domains.rows_of, range(len(domains)))
             wanted = Wanted(entity.name, plain.pop(), root.group.min_count - root.bound, entity.timestamp)
-            shares, end = shares_for_shape(forecast, usage, wanted, rows, among)
+            shares, end = shares_for_shape(forecast, usage, wanted, rows, held)
             counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
             return HoldChoice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
         # 3. Otherwise, try the gang with the filters, without the Pods that are expected to end first.
         if usage.claims is not None and any(_is_counted(state, pod) for pod in pods):
             usage.claims.ignore(DynamicResources.name)
         rules = pod_rules_apply(state, pods)
-        if among is None:
-            among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
+        among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
+        among = among if held is None else sorted(held)
         placed, end = places_for_tree(forecast, usage, entity.name, root, among, rules=rules)
         # 4. Count the placed Pods by node and shape. The log names a shape by the first Pod that has it.
         first = {state.shape_of(pod): pod.key for pod in sorted(pods, key=lambda pod: pod.key, reverse=True)}
@@ -141,6 +153,9 @@ class Candidate:
         return (
             _totals(held) == _totals(choice.room)
             and all(each.node in rows and self.eligible[rows[each.node]] for each in held)
+            and all(
+                each.node not in (*self.avoided, *self._closed) for each in held if each not in choice.room
+            )
             and forecast.will_have_room(name, shares_of(forecast.state, held))
             and end_of(forecast, name, held) <= choice.end_us
         )
@@ -229,10 +244,3 @@ def _with_wrong_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mas
             answer = None if demand is None else cycle.filter(demand, usage.columns.facts[row])
             wrong[row] = answer is not None and bool(answer.reasons or answer.error)
     return wrong
-
-
-def _leave_out_gpus(usage: NodeUsage, nodes: Mask) -> None:
-    """Count no GPU device of `nodes` as free, whichever Pods end there."""
-    if rows := np.flatnonzero(nodes).tolist():
-        has = usage.allocatable[usage.columns.column[GPU_DEVICES]]
-        usage.reserve_all({row: int(has[row]) for row in rows}, _ONE_DEVICE)

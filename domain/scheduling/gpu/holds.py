@@ -6,14 +6,16 @@ A hold is a logged decision. `State.gpu.holds` has what was decided, and all rea
 A hold leaves capacity idle, so a gang must earn it by waiting. The time that a gang has waited is its credit.
 A hold is "in time" if the credit is at least `holdFactor` times the expected time until the nodes are free.
 
-The review takes the gangs by priority and age. For each gang, the first of these rules applies:
+The review takes the gangs by priority and age. Under the order `fair`, namespaces take turns: a gang counts
+as overdue no longer than since the last holder of its namespace started. The first of these rules applies:
 
 1. The gang keeps its nodes, or trades them for nodes that are free now, if that hold is in time. Here the
    credit counts from when the gang could first hold, so that it cannot wait behind new jobs for ever.
 2. The gang chooses among all nodes, if that hold is in time by all of its credit.
 3. The gang holds nothing, and the next gang gets its turn.
 
-Two gangs hold at once only if no node is eligible for both.
+Two gangs hold at once only if they compete for no node. A hold that only higher priorities block, and that
+they keep passing, is futile. It pauses for as long as it has lasted, and that time doubles with each pause.
 
 Expected ends move with the clock, which alone must not cause a new hold in the log. So a review sees the
 State at the time of its last event, or at the last of the review's own timers that has passed since.
@@ -21,25 +23,30 @@ State at the time of its last event, or at the last of the review's own timers t
 
 import enum
 from collections.abc import Hashable, Iterable, Iterator, Sequence
-from functools import cached_property, reduce
+from functools import cached_property, partial, reduce
 from math import ceil
 from operator import or_
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.policy import MILLION, GpuPolicy
-from ganger.domain.kube.times import LATEST
-from ganger.domain.log.events import NodesHeld
+from ganger.domain.kube.policy import FAIR, MILLION
+from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.log.events import HoldPaused, NodesHeld
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.draining import HAS_ROOM, in_the_way
-from ganger.domain.scheduling.gpu.expected_ends import NEVER, Ending, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.avoided_nodes import ends_of_avoidance
+from ganger.domain.scheduling.gpu.draining import in_the_way
+from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
 from ganger.domain.scheduling.gpu.hold_choice import Candidate, HoldChoice, endings_before, shares_of
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
+from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.policy import Attempt
+from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.gpu.part import HeldNodes
+from ganger.domain.state.gpu.pauses import doubled
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -51,6 +58,7 @@ class NoHoldReason(enum.StrEnum):
     TOO_LONG = "tooLong"
     OTHER_HOLDS = "otherHolds"
     NEVER_FITS = "neverFits"
+    PASSED = "passed"
 
 
 class NoHold(NamedTuple):
@@ -71,10 +79,10 @@ class NoHold(NamedTuple):
 
 def logged_holds(state: State) -> Iterator[Reservation]:
     """The holds in the log as reservations, by the priority and age of their gangs."""
-    for entity in sorted((state.queue.entities[name] for name in state.gpu.holds), key=_turn):
+    for entity in sorted((state.queue.entities[name] for name in state.gpu.holds), key=partial(_turn, state)):
         held = state.gpu.holds[entity.name]
         if shares := tuple(shares_of(state, held.room)):
-            blockers = Forecast(state, state.at).in_the_way(entity.name, shares).values()
+            blockers = Forecast(state, state.at, entity.name).in_the_way(entity.name, shares).values()
             end = max(
                 (each.expected_end(state.at) for on_node in blockers for each in on_node), default=state.at
             )
@@ -84,9 +92,9 @@ def logged_holds(state: State) -> Iterator[Reservation]:
 
 def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
     """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
-    assert state.policy is not None
-    if _turn(entity) < _turn(state.queue.entities[hold.entity]) and _may_hold(state.policy, entity, now):
-        return True  # the entity is ahead of the holder, and has only let it go first
+    is_ahead = _turn(state, entity) < _turn(state, state.queue.entities[hold.entity])
+    if is_ahead and (entity.is_short or _may_hold(state, entity, now)):
+        return True  # the entity has only let the holder go first
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
     return may_backfill(state, pods, hold, now) or _serve_the_way(state, pods, hold)
 
@@ -119,13 +127,15 @@ def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
             return decision
         # 2. Otherwise, add the change of the hold. It ends if the review chose no nodes, or only free nodes:
         # a filter has just refused the gang there, so holding them would not help.
-        if choice is None or choice.end_us == HAS_ROOM:
+        if isinstance(choice, NoHold) or choice.end_us == HAS_ROOM:
             if name not in state.gpu.holds:
                 continue
             held = NodesHeld(entity=name)
         else:
             held = NodesHeld(entity=name, expected_end=choice.end_us, room=choice.room)
-        return replace(decision, payloads=(*decision.payloads, held))
+        until = choice.until_us if isinstance(choice, NoHold) else None
+        pause = () if until is None else (HoldPaused(entity=name, until=until),)
+        return replace(decision, payloads=(*decision.payloads, held, *pause))
     return None
 
 
@@ -136,7 +146,7 @@ def next_review(state: State, now: int) -> int | None:
 
 def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
     """Why the refused `entity` holds no nodes; None if it holds some, is about to, or needs no hold."""
-    if state.policy is None or (begin := begin_of_hold(state.policy, entity)) is None:
+    if (begin := begin_of_hold(state, entity)) is None:
         return NoHold(NoHoldReason.OFF)
     review = _review_at(state, now)
     if entity.name in state.gpu.holds or not review.needs_hold(entity):
@@ -144,7 +154,8 @@ def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
     if not fits_when_others_end(state, entity):
         return NoHold(NoHoldReason.NEVER_FITS)
     if now < begin:
-        return NoHold(NoHoldReason.TOO_YOUNG, begin)
+        is_paused = entity.name in state.gpu.setbacks.holds
+        return NoHold(NoHoldReason.PASSED if is_paused else NoHoldReason.TOO_YOUNG, begin)
     found = review.outcome_for(entity)
     if isinstance(found, HoldChoice):
         return None
@@ -155,26 +166,34 @@ def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
 
 def fits_when_others_end(state: State, entity: Entity) -> bool:
     """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
-    return bool(Candidate(Forecast(state, state.at), entity).soonest().room)
+    return bool(Candidate(Forecast(state, state.at, entity.name), entity).soonest().room)
 
 
-def begin_of_hold(policy: GpuPolicy, entity: Entity) -> int | None:
+def begin_of_hold(state: State, entity: Entity) -> int | None:
     """From when on `entity` may hold nodes; None: never.
 
     A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it.
     """
-    if policy.hold_after_us is None:
+    if (policy := state.gpu.policy) is None or policy.hold_after_us is None:
         return None
     overdue = entity.timestamp + policy.hold_after_us
-    return overdue if entity.admitted_us is None else min(overdue, entity.admitted_us)
+    begin = overdue if entity.admitted_us is None else min(overdue, entity.admitted_us)
+    pause = state.gpu.setbacks.holds.get(entity.name)
+    return begin if pause is None else max(begin, pause.until_us)
 
 
-def _may_hold(policy: GpuPolicy, entity: Entity, now: int) -> bool:
-    return (begin := begin_of_hold(policy, entity)) is not None and begin <= now
+def _may_hold(state: State, entity: Entity, now: int) -> bool:
+    return (begin := begin_of_hold(state, entity)) is not None and begin <= now
 
 
-def _turn(entity: Entity) -> tuple[int, int, int]:
-    return -entity.priority, entity.timestamp, entity.arrival
+def _turn(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
+    """The sort key for holding. A newly overdue gang comes last, so it never displaces a holder."""
+    part, since = state.gpu, entity.timestamp
+    if part.turns and part.policy is not None and part.policy.order == FAIR:
+        held = part.holds.get(entity.name)
+        if last_turn := part.turns.get(entity.namespace) if held is None else held.turn_us:
+            since = max(since, last_turn - (0 if entity.admitted_us else part.policy.hold_after_us or 0))
+    return -entity.priority, not entity.is_short, since, entity.timestamp, entity.arrival
 
 
 def _review_at(state: State, now: int) -> "_Review":
@@ -194,16 +213,15 @@ class _Review:
         self._contenders = _first_in_lines(state)
         self._outcomes: dict[str, HoldChoice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
-        """The gangs that should hold nodes, each with the nodes that are eligible for it."""
-        for entity in sorted(
-            (each for each in self._contenders if _may_hold(self._policy, each, now)), key=_turn
-        ):
+        """The gangs that should hold nodes, each with the nodes that it competes for."""
+        overdue = (each for each in self._contenders if _may_hold(state, each, now))
+        for entity in sorted(overdue, key=partial(_turn, state)):
             if self.needs_hold(entity):
                 candidate = self._candidate(entity)
                 found = self._outcomes[entity.name] = self._decide(entity, candidate)
                 if isinstance(found, HoldChoice) and found.end_us != HAS_ROOM:
-                    self._holders.append((entity, candidate.eligible))
-                    # Once every node is eligible for some holder, no later gang can hold.
+                    self._holders.append((entity, candidate.contested))
+                    # Once holders compete for every node, no later gang can hold.
                     if reduce(or_, (nodes for _, nodes in self._holders)).all():
                         break
 
@@ -224,12 +242,13 @@ class _Review:
         """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
         return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(entity))
 
-    def changes(self) -> Iterator[tuple[str, HoldChoice | None]]:
+    def changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
         holds = self._state.gpu.holds
         chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, HoldChoice)}
         yield from ((name, each) for name, each in chosen.items() if each.end_us == HAS_ROOM)
-        yield from ((name, None) for name in sorted(holds) if name not in chosen)
+        ended = sorted(holds.keys() - chosen.keys())
+        yield from ((name, self._outcomes.get(name, NoHold(NoHoldReason.OTHER_HOLDS))) for name in ended)
         for name, each in chosen.items():
             if each.end_us != HAS_ROOM and (name not in holds or holds[name].room != each.room):
                 yield name, each
@@ -240,23 +259,27 @@ class _Review:
         known, changed = cache_by_node(state, Candidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
         stamp = self.now, kept, nominated, tuple(state.queue.last_changes), len(state.listed), state.observed
-        if changed or known.get("stamp") != stamp:
-            known.update(stamp=stamp, earlier=known.get("candidates", {}), candidates={})
+        setbacks = state.gpu.setbacks.copy()
+        if changed or known.get("stamp") != (stamp, setbacks):
+            known.update(stamp=(stamp, setbacks), earlier=known.get("candidates", {}), candidates={})
             changed.clear()
         candidates: dict[tuple[str, int], Candidate] = known["candidates"]
         if (key := (entity.name, entity.changed)) not in candidates:
-            forecast, earlier = Forecast(state, self.now), known["earlier"].get(key)
+            forecast, earlier = Forecast(state, self.now, entity.name), known["earlier"].get(key)
             candidates[key] = (earlier and earlier.again(forecast, kept)) or Candidate(forecast, entity, kept)
         return candidates[key]
 
     def _decide(self, entity: Entity, candidate: Candidate) -> HoldChoice | NoHold:
-        # An earlier holder excludes every gang that could use one of its eligible nodes.
+        # An earlier holder excludes every gang that competes with it for a node.
+        state = self._state
         for holder, nodes in self._holders:
-            if _turn(holder) < _turn(entity) and (nodes & candidate.eligible).any():
+            if _turn(state, holder) < _turn(state, entity) and (nodes & candidate.contested).any():
                 return NoHold(NoHoldReason.OTHER_HOLDS, holder=holder.name)
         # Rule 1 of the module: keep the held nodes, or trade them for free nodes.
-        if (held := self._state.gpu.holds.get(entity.name)) is not None:
-            choice = candidate.soonest(tuple(sorted({each.node for each in held.room})))
+        if (held := state.gpu.holds.get(entity.name)) is not None:
+            choice = candidate.soonest(held.room)
+            if choice.end_us != HAS_ROOM and (until := self._end_of_pause(entity, held)) is not None:
+                return NoHold(NoHoldReason.PASSED, until)
             if choice.room and self._is_in_time(choice.end_us, self._stays_since(entity)):
                 stays = choice.room == held.room or candidate.is_as_good(held.room, choice)
                 return choice._replace(room=held.room) if stays else choice
@@ -267,6 +290,17 @@ class _Review:
         if self.now < self._unlimited_until(entity) or self._is_in_time(choice.end_us, entity.timestamp):
             return choice
         return NoHold(NoHoldReason.TOO_LONG, expected_end_us=choice.end_us)
+
+    def _end_of_pause(self, entity: Entity, held: HeldNodes) -> int | None:
+        """Until when the hold must pause; None if it is not futile."""
+        state = self._state
+        if len(held.passed_by) < held.FUTILE_AFTER:
+            return None
+        way = endings_before(Forecast(state, self.now, entity.name), entity.name, held.room)
+        if not way or any(unit_priority(state, each.pod) <= entity.priority for each in way):
+            return None
+        pause = state.gpu.setbacks.holds.get(entity.name)
+        return self.now + doubled(max(self.now - held.since_us, SECOND), 0 if pause is None else pause.times)
 
     def _is_in_time(self, end: int, since: int) -> bool:
         """Whether the credit from `since` until now is at least `holdFactor` times the wait until `end`."""
@@ -287,13 +321,14 @@ class _Review:
     @cached_property
     def timer(self) -> int | None:
         """The first later time at which a review may have another result without an event."""
-        times = [begin_of_hold(self._policy, each) for each in self._contenders]
+        times = [begin_of_hold(self._state, each) for each in self._contenders]
         if self._outcomes:
             times += ends_of_kept_room(self._state, self._policy)
+            times += (*ends_of_avoidance(self._state), *ends_of_pauses(self._state))
         for name, found in self._outcomes.items():
             entity = self._state.queue.entities[name]
             if isinstance(found, HoldChoice):
-                way = endings_before(Forecast(self._state, self.now), name, found.room)
+                way = endings_before(Forecast(self._state, self.now, name), name, found.room)
                 times.append(self._unlimited_until(entity))
                 for since in (self._stays_since(entity), entity.timestamp):
                     times += (_runs_out(each, since, self._policy.hold_factor_millionths) for each in way)
@@ -332,17 +367,23 @@ def _runs_out(ending: Ending, since: int, millionths: int) -> int:
 
 
 def _first_in_lines(state: State) -> list[Entity]:
-    """The entities that could hold: the holders, and the first of the refused entities with equal demands."""
-    names = dict.fromkeys(state.gpu.holds)
+    """The entities that could hold: the holders, and of the refused entities with equal demands, the oldest
+    and the one whose turn is next."""
+    entities, names = state.queue.entities, dict.fromkeys(state.gpu.holds)
     for demand, line in state.queue.refused.lines.items():
-        if demand is None or not state.gpu_claims.pods:
-            names.update((name, None) for _, name in (line if demand is None else line[:1]))
-            continue
-        firsts: dict[Hashable, str] = {}
-        for _, name in line:
-            firsts.setdefault(_claimed_by(state, state.queue.entities[name]), name)
-        names.update(dict.fromkeys(firsts.values()))
-    return [state.queue.entities[name] for name in names]
+        if demand is None:
+            names.update((name, None) for _, name in line)
+        elif state.gpu_claims.pods:
+            firsts: dict[Hashable, str] = {}
+            for _, name in line:
+                firsts.setdefault((entities[name].namespace, _claimed_by(state, entities[name])), name)
+            names.update(dict.fromkeys(firsts.values()))
+        else:
+            names[line[0][1]] = None
+            if state.gpu.turns and len(of_namespaces := state.queue.candidates.lines[demand]) > 1:
+                heads = (entities[own[0][1]] for own in of_namespaces.values())
+                names[min(heads, key=partial(_turn, state)).name] = None
+    return [entities[name] for name in names]
 
 
 def _claimed_by(state: State, entity: Entity) -> Hashable:

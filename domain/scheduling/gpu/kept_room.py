@@ -1,9 +1,10 @@
-"""Keep capacity for the Pods that a running gang or a service expects: replacements, and followers.
+"""Keep capacity for the Pods that a gang or a service expects: replacements, and followers.
 
 The capacity of a lost member is kept on its old node. If that node is gone or no longer takes such a Pod,
 another node is reserved. That reservation outlasts `holdForLostMember` while a member of the gang is pending,
 since the other members use their nodes in vain until then. No capacity is kept for Pods that their Job or
-service no longer wants (`wanted_pods`).
+service no longer wants (`wanted_pods`). A gang that has lost all its members keeps their capacity only if its
+job is known to replace them. A node that has refused the gang is kept, and another node beside it.
 """
 
 from collections import Counter
@@ -17,18 +18,20 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices
 from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
+from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.gpu.services import replicas_of
 from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
-from ganger.domain.state.objects import Group, Pod, Vacancy
+from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of, pods_wanted, still_wanted
+from ganger.domain.state.wanted_pods import controller_of, pods_wanted, still_wanted, will_replace
 
 
 class _Expecting(NamedTuple):
-    """A gang with its `root`, or a service. The entities of its pending Pods are its `successors`."""
+    """A gang, with its `root` if a member runs, or a service with the entities of its pending Pods."""
 
     subject: str
     priority: int
@@ -44,7 +47,9 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     found: list[Reservation] = []
     for job in _expecting(state):
         entity = state.queue.entities.get(job.subject)
-        waits = entity is not None and entity.gate is None
+        waits = job.root is not None and entity is not None and entity.gate is None
+        closed = closed_nodes(state, job.subject.split("/")[1], now)
+        refusing = [each.node for each in state.gpu.setbacks.refusals.get(job.subject, ())]
         shares: list[NodeReservation] = []
         elsewhere: Counter[PodShape] = Counter()
         kept: list[tuple[int, int | None, Purpose]] = []
@@ -52,18 +57,20 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
         for each in job.vacancies:
             assert each.since_us is not None
             node = each.node or ""
-            node_is_usable = node in state.nodes and could_have(state.nodes.facts(node), each.shape)
-            until = None if waits and not node_is_usable else each.since_us + policy.hold_for_lost_member_us
+            node_is_usable = node not in closed and _can_take(state, node, each)
+            expires = each.since_us + policy.hold_for_lost_member_us
+            needs_another = not node_is_usable or node in refusing
+            until = None if waits and needs_another else expires
             if until is None or now < until:
                 kept.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
-                if node_is_usable:
+                if node_is_usable and now < expires:
                     shares.append(NodeReservation(node, each.shape, 1))
-                else:
+                if needs_another:
                     elsewhere[each.shape] += 1
         # 2. The other vacancies get the nodes that are expected to be free first.
         if elsewhere:
             taken = [share for each in found for share in each.shares]
-            shares += _elsewhere(state, job, elsewhere, [*taken, *shares])
+            shares += _elsewhere(state, job, elsewhere, [*taken, *shares], closed, refusing)
         # 3. The reservation lasts from the first vacancy until the last vacancy expires.
         if shares:
             since, _, purpose = min(kept, key=lambda each: each[0])
@@ -72,6 +79,13 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             room = Reservation(job.subject, job.priority, purpose, tuple(shares), since, until)
             found.append(room._replace(successors=job.successors))
     return found
+
+
+def _can_take(state: State, node: str, lost: Vacancy) -> bool:
+    """Whether `node` could take the successor of `lost`. A stuck Pod still uses its capacity there."""
+    if node not in state.nodes or lost.pod in state.gpu.setbacks.stuck:
+        return False
+    return could_have(state.nodes.facts(node), lost.shape)
 
 
 def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
@@ -118,17 +132,24 @@ def _gangs(state: State) -> Iterator[_Expecting]:
             ]
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
-            if pod.group is not None:
+            if pod.group is not None and pod.key not in state.gpu.setbacks.stuck:
                 vacancy = vacancy_of(pod, state.shape_of(pod), node, absence.at)
                 by_name.setdefault(state.entity_name(pod), []).append(vacancy)
-    roots = ((state.group_of(name), vacancies) for name, vacancies in by_name.items() if vacancies)
-    gangs = [(root, some) for root, some in roots if root and root.parent is None and root.policy == "gang"]
-    for root, vacancies in sorted(gangs, key=lambda each: each[0].arrival):
-        bound = Counter(map(controller_of, _running(state, root)))
-        goes_on = any(pods_wanted(state.read_objects, controller) != 0 for controller in bound)
-        if root.deletion is None and goes_on:
-            wanted = still_wanted(state.read_objects, vacancies, bound, if_unknown=True)
-            yield _Expecting(root.subject, root.priority, wanted, root)
+    roots = ((name, state.group_of(name)) for name in sorted(by_name) if by_name[name])
+    for name, root in sorted(roots, key=lambda each: 0 if each[1] is None else each[1].arrival):
+        if root is not None and (
+            root.parent is not None or root.policy != "gang" or root.deletion is not None
+        ):
+            continue
+        vacancies, objects = by_name[name], state.read_objects
+        bound = Counter(map(controller_of, () if root is None else _running(state, root)))
+        if not bound:
+            vacancies = [each for each in vacancies if each.node and will_replace(objects, each)]
+        elif all(pods_wanted(objects, controller) == 0 for controller in bound):
+            continue
+        if wanted := still_wanted(objects, vacancies, bound, if_unknown=True):
+            priority = max(each.priority for each in wanted) if root is None else root.priority
+            yield _Expecting(name, priority, wanted, root if bound else None)
 
 
 def _running(state: State, root: Group) -> list[Pod]:
@@ -138,7 +159,12 @@ def _running(state: State, root: Group) -> list[Pod]:
 
 
 def _elsewhere(
-    state: State, job: _Expecting, wanted: Counter[PodShape], taken: Sequence[NodeReservation]
+    state: State,
+    job: _Expecting,
+    wanted: Counter[PodShape],
+    taken: Sequence[NodeReservation],
+    closed: Sequence[str],
+    refusing: Sequence[str],
 ) -> list[NodeReservation]:
     running = [] if job.root is None else _running(state, job.root)
     usage = state.nodes.for_cycle(state.profile_for(running))
@@ -147,6 +173,8 @@ def _elsewhere(
     reserve(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
+    leave_out_devices(usage, closed)
+    leave_out(usage, (node for node in refusing if node in state.nodes))
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []
     for shape, count in wanted.items():
@@ -159,6 +187,7 @@ def _elsewhere(
 def _own_domain(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Rows] | None:
     rack = member.rack
     key = root.topology_key or (rack.key if rack is not None and rack.is_required else None)
+    key = key or (key_of_affinity(state, root) if root.kind == POD_GROUP else None)
     if key is None:
         return None
     of = usage.columns.domains(key).of

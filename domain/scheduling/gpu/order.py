@@ -1,10 +1,11 @@
-"""Queue order: priority, then gangs with a reservation, then gangs below their minimum, then `order`.
+"""Queue order: priority, then gangs with kept capacity, gangs below their minimum, holders, then `order`.
 
 The settings `smallest` and `oldest` are in `Entity.order`. A refusal does not change the position of a gang.
 
-`fair` merges the namespaces, each in the order `smallest`: the namespace that uses the fewest GPUs goes
-first, and between equals the namespace whose next gang is older. As a sort key, a gang therefore counts as no
-older than any gang before it in its namespace. A start changes the usage, so an order is for one State only.
+`fair` merges the namespaces, each in the order `smallest`: the namespace that uses the fewest GPUs of
+contested nodes goes first, and between equals the namespace whose next gang is older. As a sort key, a gang
+therefore counts as no older than any gang before it in its namespace. A start changes the usage, so an order
+is for one State only.
 """
 
 from bisect import bisect_right
@@ -13,13 +14,14 @@ from heapq import heappop, heappush
 from typing import NamedTuple
 
 from ganger.domain.kube.policy import FAIR
+from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import NAMESPACE, Line, SortKey
 from ganger.domain.state.state import State
 
-_EXPECTED, _HOLDS, _WITHOUT_ROOM = range(3)
+_EXPECTED, _SHORT, _HOLDS, _WITHOUT_ROOM = range(4)
 
 _Age = tuple[int, bool, int, int]
 """Priority and shortness as in a SortKey, so that only equals are compared; then timestamp and arrival."""
@@ -47,7 +49,7 @@ class GpuOrder:
 
     def __init__(self, state: State, now: int) -> None:
         self._state = state
-        self._gpus = state.gpu.in_use if namespaces_compete(state) else None
+        self._gpus = gpus_on_contested_nodes(state) if namespaces_compete(state) else None
         self._ages: dict[str, list[_Age]] = {}
         self._rooms = {
             name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
@@ -57,6 +59,11 @@ class GpuOrder:
 
     def __call__(self, entity: Entity) -> Turn:
         return self._turn(entity.order(), self._rooms.get(entity.name, _WITHOUT_ROOM))
+
+    def goes_before_overdue(self, entity: Entity, overdue: Entity) -> bool:
+        """Whether `entity` keeps its lead over the gang `overdue`, which otherwise counts as a holder."""
+        own = self(overdue)
+        return self(entity)[:2] < (own.minus_priority, min(own.room, _HOLDS))
 
     def merged(self, lines: Iterable[Line]) -> Iterator[Entity]:
         """The entities of `lines`, each of one namespace, in the order that they have without reservations.
@@ -77,11 +84,13 @@ class GpuOrder:
 
     def _earliest(self, key: SortKey) -> tuple[int, int, bool, int, _Age | tuple[()], SortKey]:
         """A lower bound for `_turn`, which needs no look at other entities."""
+        room = _WITHOUT_ROOM if key[1] else _SHORT
         if self._gpus is None:
-            return key[0], _WITHOUT_ROOM, key[1], 0, (), key
-        return key[0], _WITHOUT_ROOM, key[1], self._gpus.get(key[NAMESPACE], 0), _age(key), key
+            return key[0], room, key[1], 0, (), key
+        return key[0], room, key[1], self._gpus.get(key[NAMESPACE], 0), _age(key), key
 
     def _turn(self, key: SortKey, room: int) -> Turn:
+        room = room if key[1] else min(room, _SHORT)
         if self._gpus is None:
             return Turn(key[0], room, key[1], 0, (), key)
         return Turn(key[0], room, key[1], self._gpus.get(key[NAMESPACE], 0), self._youngest_up_to(key), key)

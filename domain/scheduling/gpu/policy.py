@@ -6,10 +6,12 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
+from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, refusals_of
 from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
 from ganger.domain.scheduling.gpu.nominated_domains import in_nominated_domains
 from ganger.domain.scheduling.gpu.order import GpuOrder
+from ganger.domain.scheduling.gpu.paying_evictions import unless_paused
 from ganger.domain.scheduling.gpu.preparing import prepared
 from ganger.domain.scheduling.gpu.release import is_released
 from ganger.domain.scheduling.gpu.reservation import Reservation
@@ -18,7 +20,7 @@ from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
-from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, VictimChoice
+from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, PreemptionResult, VictimChoice
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -29,14 +31,19 @@ class GpuRules(Policy):
     evicts_equal_priority = True  # see `release`
     reprieves = False
 
-    def __init__(self, state: State) -> None:
-        self.state = state
+    def __init__(self, state: State, avoided: Sequence[str] = ()) -> None:
+        self.state, self._avoided = state, avoided
 
     def order(self, now: int) -> Order:
         return GpuOrder(self.state, now)
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
-        decision = change_of_hold(self.state, now, attempt) or next_decision(self.state, now, attempt)
+        decision = change_of_hold(self.state, now, attempt)
+        if decision is None:
+            decision = next_decision(self.state, now, attempt)
+        elif decision.bindings or decision.victims:  # an overdue gang must not overtake those ahead of it
+            overdue = self.state.queue.entities[decision.attempt.entity]
+            decision = next_decision(self.state, now, attempt, ahead_of=overdue) or decision
         if decision is None:
             self._idle_moments()[:] = [now]
         return decision
@@ -61,7 +68,16 @@ class GpuRules(Policy):
         return reservations(self.state, now)
 
     def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
-        return room_for(self.state, entity, own, now)
+        usage = room_for(self.state, entity, own, now)
+        leave_out(usage, self._avoided)
+        return usage
+
+    def preferences(self, entity: Entity) -> Sequence[Policy]:
+        nodes = [each.node for each in refusals_of(self.state, entity)]
+        return [GpuRules(self.state, nodes[oldest:]) for oldest in range(len(nodes))]
+
+    def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
+        return unless_paused(self.state, entity, found, now)
 
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return evictable_units(self.state, entity.name, entity.priority, now, may_preempt=may_preempt)

@@ -1,15 +1,29 @@
 """How the policy `gpu` prepares a group for an attempt."""
 
+from msgspec.structs import replace
+
 from ganger.domain.scheduling.gpu.followers import leader_subgroups
 from ganger.domain.scheduling.gpu.rack import with_rack
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.gpu.minimum import leaders_are_enough
+from ganger.domain.state.gpu.minimum import leaders_are_enough, needed_members
 from ganger.domain.state.state import State
 
 
 def prepared(state: State, branch: GroupToTry) -> GroupToTry:
-    """`branch` with the rack that it asks for, and with stand-ins for the Pods that will follow its own."""
+    """`branch` with its rack, and with its needed members or stand-ins for the Pods that will follow."""
     branch = with_rack(state, branch)
     if branch.is_leaf and leaders_are_enough(state, branch.group):
         return branch._replace(leader_subgroups=leader_subgroups(state, branch.group, branch.members))
-    return branch
+    return _with_needed(state, branch) if branch.is_leaf else branch
+
+
+def _with_needed(state: State, leaf: GroupToTry) -> GroupToTry:
+    """`leaf` with the members of its minimum first. Those that no other can replace are among them."""
+    needed = needed_members(state, leaf.group)
+    if not (needed := needed and needed.intersection(pod.key for pod, _ in leaf.members)):
+        return leaf
+    minimum = max(leaf.group.min_count, leaf.bound + len(needed))
+    others = [pod.key for pod, _ in leaf.members if pod.key not in needed]
+    later = set(others[minimum - leaf.bound - len(needed) :])
+    members = tuple(sorted(leaf.members, key=lambda member: member[0].key in later))
+    return leaf._replace(group=replace(leaf.group, min_count=minimum), members=members, needed=needed)

@@ -1,13 +1,15 @@
 """One rack: a gang is kept in one domain of a node label, or in as few as can be."""
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.kube.pod_affinity import near
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.objects import Rack
+from ganger.domain.state.objects import Group, Rack
 from ganger.domain.state.state import State
 
 _OF_KUEUE: Final = "Topology.kueue.x-k8s.io"
@@ -37,11 +39,35 @@ def with_rack(state: State, branch: GroupToTry) -> GroupToTry:
     required = next((rack.key for rack in racks if rack.is_required), None)
     if required and group.topology_key is None and state.observed is None:
         group = replace(group, topology_key=required)
+    if group.topology_key is None and branch.is_leaf and (key := key_of_affinity(state, group)):
+        group = replace(group, topology_key=key)
     preference = group.preference or next((rack.preference for rack in racks if rack.preference), None)
     levels = None if preference is None else levels_of(state, preference)
     return branch._replace(
         group=group, prefers=None if levels and levels[-1] == group.topology_key else levels
     )
+
+
+def key_of_affinity(state: State, group: Group) -> str | None:
+    """The node label of which the required Pod affinity among the members of a PodGroup asks for one value.
+
+    That is so if one term joins all members: each has the term, except for the one member that it selects.
+    """
+    members = state.members_of(group.key)
+    if group.policy != "gang" or group.followers or not members.pending:
+        return None
+    if all(state.pods[key].spec.peer.terms is None for key in members.pending):
+        return None
+    peers = Counter(state.pods[key].spec.peer for key in (*members.pending, *members.bound))
+    namespaces = state.nodes.pods_on_nodes.namespaces
+    for term in dict.fromkeys(term for peer in peers if peer.terms for term in peer.terms.affinity):
+        selected = sum(count for peer, count in peers.items() if near(term, peer, namespaces))
+        without = [peer for peer in peers if not (peer.terms and term in peer.terms.affinity)]
+        if selected and (
+            not without or (selected == len(without) == 1 and near(term, without[0], namespaces))
+        ):
+            return term.topology_key
+    return None
 
 
 def levels_of(state: State, preference: Rack) -> tuple[str, ...]:

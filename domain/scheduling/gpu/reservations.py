@@ -2,12 +2,25 @@
 
 from collections.abc import Sequence
 
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.avoided_nodes import (
+    closed_nodes,
+    ends_of_avoidance,
+    leave_out,
+    leave_out_devices,
+    refusals_of,
+)
+from ganger.domain.scheduling.gpu.expected_ends import Forecast
+from ganger.domain.scheduling.gpu.hold_choice import Candidate
 from ganger.domain.scheduling.gpu.holds import is_exempt, logged_holds
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room, room_of_followers
+from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.release import begins_of_releases
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
+from ganger.domain.state.gpu.setbacks import Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -26,13 +39,18 @@ def reservations(state: State, now: int) -> Sequence[Reservation]:
 
 
 def next_timer(state: State, now: int) -> int | None:
-    """The first time after `now` at which kept capacity expires, or a gang becomes releasable."""
+    """The first time after `now` at which kept capacity, a pause or an avoidance ends, or a release begins."""
     policy = state.policy
     assert policy is not None
     timers = state.remembered(
         next_timer,
         state.position,
-        lambda: [*ends_of_kept_room(state, policy), *begins_of_releases(state, policy)],
+        lambda: [
+            *ends_of_kept_room(state, policy),
+            *begins_of_releases(state, policy),
+            *ends_of_avoidance(state),
+            *ends_of_pauses(state),
+        ],
     )
     return min((at for at in timers if at > now), default=None)
 
@@ -64,4 +82,33 @@ def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> Node
         reserve(usage, other.shares)
     for leader in reserving(state, entity.priority, own):
         reserve(usage, room_of_followers(state, usage, leader))
+    leave_out_devices(usage, closed_nodes(state, entity.namespace, now))
+    leave_out(usage, (each.node for each in skipped_by(state, entity, now)))
     return usage
+
+
+def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
+    """The refusals for which `entity` skips nodes at `now`. It skips none if it cannot do without them."""
+    if not (skipped := [each for each in refusals_of(state, entity) if now < each.until_us]):
+        return skipped
+    if not entity.is_pod and state.has_minimum(state.tree_of(entity).group):
+        return skipped
+    can_wait = state.remembered(skipped_by, state.position, dict[str, bool])
+    if entity.name not in can_wait:
+        can_wait[entity.name] = bool(Candidate(Forecast(state, state.at, entity.name), entity).avoided)
+    return skipped if can_wait[entity.name] else []
+
+
+def is_kept_off_nodes(state: State, entity: Entity, now: int) -> bool:
+    """Whether capacity is reserved against `entity` on a node that could take one of its Pods."""
+    if not (blocking := reservations_blocking(state, entity.name, entity.priority, now)):
+        return False
+    stamp = reservations(state, now), state.nodes.arranged()
+    known = state.remembered(is_kept_off_nodes, stamp, dict[tuple[PodShape, str], bool])
+    for shape in {pod.spec.shape for pod in state.pending_of(entity)}:
+        for each in blocking:
+            if (key := (shape, each.entity)) not in known:
+                known[key] = any(could_have(state.nodes.facts(node), shape) for node in each.nodes)
+            if known[key]:
+                return True
+    return False

@@ -16,10 +16,13 @@ To try every refused entity after every event would be slow. Two shortcuts do no
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from heapq import merge
 
+from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gpu.avoided_nodes import ends_of_avoidance, refusals_of
 from ganger.domain.scheduling.gpu.holds import is_exempt
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
+from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
@@ -29,15 +32,21 @@ from ganger.domain.state.refused import Demand, Line
 from ganger.domain.state.state import State
 
 
-def next_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
+def next_decision(
+    state: State, now: int, attempt: Attempt, ahead_of: Entity | None = None
+) -> Decision | None:
+    """The next attempt to log. With `ahead_of`, only the entities count that go before this overdue gang."""
     queue = state.queue
     due = queue.first_due(now)
     # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
-    if not queue.refused.lines and not reservations(state, now) and not namespaces_compete(state):
+    if not (queue.refused.lines or reservations(state, now) or namespaces_compete(state)):
         return None if due is None else attempt(due)
     refused_again: set[Hashable] = state.remembered(next_decision, _last_change(state, now), set)
     # 2. Go through the entities that may fit, in their order.
-    for entity in _candidates(state, now, due):
+    order = GpuOrder(state, now)
+    for entity in _candidates(state, now, order, due):
+        if ahead_of is not None and not order.goes_before_overdue(entity, ahead_of):
+            break
         # 3. The attempt of a new or changed entity is logged, whatever it finds.
         if entity is due or queue.lane(entity, now) is Lane.ACTIVE:
             return attempt(entity)
@@ -57,7 +66,7 @@ def next_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
 
 def has_effect(state: State, entity: Entity, decision: Decision) -> bool:
     """Whether the new attempt of a refused `entity` changes enough to be logged."""
-    if decision.bindings or decision.victims:
+    if decision.bindings or decision.victims or isinstance(decision.payloads[-1], PreemptionPaused):
         return True
     # Other events only change a nomination or deallocate devices. They count if the cluster has changed since
     # the last attempt, but not for a preemptor that waits for victims: it is retried after its backoff.
@@ -65,9 +74,9 @@ def has_effect(state: State, entity: Entity, decision: Decision) -> bool:
     return len(decision.payloads) > 1 and entity.verdict is LastOutcome.REJECTED and has_changed
 
 
-def _candidates(state: State, now: int, due: Entity | None) -> Iterator[Entity]:
+def _candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> Iterator[Entity]:
     """The entities that are due, and the refused entities that may fit now, in their order."""
-    queue, order, reserved = state.queue, GpuOrder(state, now), reservations(state, now)
+    queue, reserved = state.queue, reservations(state, now)
     capacity = _Capacity(state, now)
     # 1. An entity with a reservation or a nominated node may use capacity that the rest of its line may not.
     # It is always a candidate, unless it only holds nodes: then it is checked against its own bound.
@@ -154,7 +163,15 @@ def _exemptions(state: State, now: int) -> object:
     # A gang that Kueue has admitted holds early, so an older gang can become exempt by time alone.
     holders = (state.queue.entities[name] for name in state.gpu.holds if name in state.queue.entities)
     moment = now if any(each.admitted_us is not None for each in holders) else None
-    return _timed_rules(state, now), state.policy, deadlines, moment
+    # So can a gang whose pause has ended. Likewise, an avoided node can be tried again.
+    setbacks = state.gpu.setbacks
+    timers = (
+        *ends_of_avoidance(state),
+        *ends_of_pauses(state),
+        *(each.until_us for each in setbacks.holds.values()),
+    )
+    avoided = dict(setbacks.device_errors), sorted(at for at in timers if at > now)
+    return _timed_rules(state, now), state.policy, deadlines, moment, avoided
 
 
 def _timed_rules(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
@@ -164,8 +181,8 @@ def _timed_rules(state: State, now: int) -> tuple[Sequence[Reservation], list[st
 
 def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
     """A value that is equal for entities whose attempts have the same result."""
-    # Equal single Pods share a key, unless they have a nomination, claims, or access to reserved capacity.
-    if entity.is_pod:
+    # Equal single Pods share a key, unless they have setbacks, a nomination, claims, or reserved capacity.
+    if entity.is_pod and entity.name not in state.gpu.setbacks.preemptions and not refusals_of(state, entity):
         pod = state.pods[entity.key]
         applicable = [each for each in reservations(state, now) if each.priority >= entity.priority]
         if not pod.nominated and not state.has_claims([pod]) and for_others(state, entity, now) == applicable:

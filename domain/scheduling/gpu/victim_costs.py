@@ -11,11 +11,12 @@ from collections.abc import Collection, Iterable
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.scheduling.victims import DisruptionUnit, allowances, charged_budgets
+from ganger.domain.state.gpu.minimum import needed_members
 from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
 
 Tally: TypeAlias = Counter[tuple[str, str]]
-"""How many Pods are evicted, by `("budget", key)` and by `("group", key)`."""
+"""How many Pods are evicted, by `("budget", key)` and `("group", key)`; of the needed, by `("needed", root)`."""
 
 
 class Cost(NamedTuple):
@@ -68,6 +69,8 @@ class VictimCosts:
         self._priorities = [row[2] for row in rows]
         self._allowed = {budget.key: allowed for budget, allowed in allowances(state)}
         self._budgets = list(state.budgets.values())
+        self._needed: set[str] = set()
+        """The members of elastic gangs without which their gangs cannot go on."""
         self._gangs = self._elastic_gangs()
 
     def _elastic_gangs(self) -> dict[int, ElasticGang]:
@@ -81,6 +84,7 @@ class VictimCosts:
             if (root := state.root_of(leaf).root) is not None and root.foreign:
                 gang = gangs.setdefault(root.subject, ElasticGang(root, [], {}))
                 gang.members.extend(members)
+                self._needed |= needed_members(state, state.groups[leaf])
                 bound = map(state.pods.__getitem__, state.members_of(leaf).bound)
                 gang.terminating[leaf] = sum(pod.deletion is not None for pod in bound)
         return {
@@ -107,8 +111,10 @@ class VictimCosts:
 
     def charge(self, victim: int, tally: Tally) -> int:
         """Add `victim` to `tally`, and return how many of its Pods violate a budget."""
-        if victim in self._gangs:
-            tally["group", str(self.units[victim].pods[0].group)] += 1
+        if (gang := self._gangs.get(victim)) is not None:
+            (member,) = self.units[victim].pods
+            tally["group", str(member.group)] += 1
+            tally["needed", gang.root.subject] += member.key in self._needed
         violations = 0
         for pod in self.units[victim].pods if self._allowed and victim not in self.terminating else ():
             keys = [budget.key for budget in charged_budgets(self._budgets, pod)]
@@ -124,7 +130,7 @@ class VictimCosts:
         if not self._allowed and not self._gangs:
             return sorted(victims, reverse=True)
         tally, keys = Counter(before), []
-        for victim in sorted(victims):
+        for victim in sorted(victims, key=lambda each: (self.units[each].name in self._needed, each)):
             violations, gang = self.charge(victim, tally), self._gangs.get(victim)
             lost = gang.members if gang is not None and self._falls(gang, tally) else [victim]
             keys.append((violations, sum(map(self.gpus.__getitem__, lost)), len(lost) > 1, victim))
@@ -145,7 +151,7 @@ class VictimCosts:
 
     def _falls(self, gang: ElasticGang, tally: Tally) -> bool:
         lost = {leaf: -tally["group", leaf] - count for leaf, count in gang.terminating.items()}
-        return not self.state.has_minimum(gang.root, lost)
+        return tally["needed", gang.root.subject] > 0 or not self.state.has_minimum(gang.root, lost)
 
     def by_importance(self, victims: Iterable[int]) -> list[DisruptionUnit]:
         return sorted(map(self.units.__getitem__, victims), key=DisruptionUnit.importance)

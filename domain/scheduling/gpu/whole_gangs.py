@@ -19,7 +19,16 @@ def evictable_units(
     """What the entity `name` of `priority` may evict, in any order."""
     units = units_below(state, priority) if may_preempt else []
     released = released_for(state, name, priority, now) if state.gpu.vacancies else []
-    return with_whole(state, without_spare_members(state, units), released) if units or released else []
+    found = with_whole(state, without_spare_members(state, units), released) if units or released else []
+    return without_stuck(state, found)
+
+
+def without_stuck(state: State, units: list[DisruptionUnit]) -> list[DisruptionUnit]:
+    """`units` without the stuck Pods, which free nothing."""
+    if not (stuck := state.gpu.setbacks.stuck):
+        return units
+    left = (unit._replace(pods=tuple(pod for pod in unit.pods if pod.key not in stuck)) for unit in units)
+    return [unit for unit in left if unit.pods]
 
 
 def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:

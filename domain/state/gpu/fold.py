@@ -1,26 +1,65 @@
 """How events change the part of a State that belongs to the policy `gpu`."""
 
-from collections.abc import Callable
-from typing import Any, TypeAlias
+from collections.abc import Callable, Mapping
+from typing import Any, Final, TypeAlias
 
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu.holds import drop_ended_holds, record_hold
-from ganger.domain.state.gpu.vacancies import note_all_vacancies, reduce_noting_vacancies
+from ganger.domain.state.gpu import holds, pauses, refusals, stuck
+from ganger.domain.state.gpu.setbacks import Setbacks
+from ganger.domain.state.gpu.vacancies import KEY_OF_POD, note_all_vacancies, reduce_noting_vacancies
 from ganger.domain.state.state import State
 
 Reducer: TypeAlias = Callable[[State, Any, int, int], None]
 """Called with State, payload, position and time."""
 
+REDUCERS: Final[Mapping[type[ev.Fact], Reducer]] = {
+    ev.NodesHeld: holds.nodes_held,
+    ev.HoldPaused: pauses.paused,
+    ev.PreemptionPaused: pauses.paused,
+    ev.NodeRefused: refusals.node_refused,
+    ev.PodStuck: stuck.pod_stuck,
+}
+"""For the events that only this policy has."""
+
 
 def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
     """Call `reduce` for `payload`, and record what the event means to the policy."""
+    part = state.gpu
+    setbacks = part.setbacks
+    if type(payload) in KEY_OF_POD and (part.holds or setbacks.refusals or setbacks.device_errors):
+        _reduce_for_pod(reduce, state, payload, position, at)
+    elif isinstance(payload, ev.NodeUpdated | ev.NodeDeleted):
+        before = refusals.repair_signs(state, payload)
+        reduce(state, payload, position, at)
+        if refusals.repair_signs(state, payload) != before:
+            refusals.node_changed(state, payload.key, at)
+    else:
+        reduce_noting_vacancies(reduce, state, payload, position, at)
+    if part.holds:
+        holds.drop_ended_holds(state, payload, at)
+    if setbacks.stuck:
+        stuck.drop_stopped(state)
+    if type(payload) is ev.PodEvicted and part.policy is not None:
+        pauses.has_evicted(state, payload.preemptor)
+    if setbacks.preemptions or setbacks.holds:
+        if isinstance(payload, ev.PodBound):  # or BindingCompleted
+            pauses.pod_bound(state, state.pods[payload.pod])
+        pauses.drop_ended_pauses(state)
+
+
+def _reduce_for_pod(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
+    key = getattr(payload, KEY_OF_POD[type(payload)])
+    before = state.pods.get(key)
+    was_on = None if before is None or before.terminal else before.node
+    had_started = before is not None and before.started_us is not None
     reduce_noting_vacancies(reduce, state, payload, position, at)
-    if state.gpu.holds:
-        drop_ended_holds(state.gpu.holds, state.queue)
-
-
-def nodes_held(state: State, held: ev.NodesHeld, _: int, at: int) -> None:
-    record_hold(state.gpu.holds, state.queue, held, at)
+    if (pod := state.pods.get(key, before)) is None:
+        return
+    if state.gpu.setbacks.refusals or state.gpu.setbacks.device_errors:
+        refusals.pod_changed(state, pod, position, was_placed=was_on is not None, had_started=had_started)
+    is_on = pod.node if key in state.pods and not pod.terminal else None
+    if was_on != is_on:
+        holds.count_passes(state, pod, was_on or str(is_on), has_come=was_on is None)
 
 
 def begin_anew(state: State, at: int) -> None:
@@ -30,5 +69,6 @@ def begin_anew(state: State, at: int) -> None:
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
             part.count(pod.node, pod, 1, state.gpus_of)
+    if part.policy is None:
+        part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
     note_all_vacancies(state, at)
-    drop_ended_holds(part.holds, state.queue)

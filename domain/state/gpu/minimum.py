@@ -1,7 +1,25 @@
 """What the policy `gpu` counts toward the minimum of a gang, beyond the number of its Pods."""
 
-from ganger.domain.state.objects import Group
+from collections import Counter
+from collections.abc import Hashable
+from typing import Final
+
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+
+TASK_LABEL: Final = "volcano.sh/task-spec"
+INDEX_LABELS: Final = frozenset(
+    {
+        "apps.kubernetes.io/pod-index",
+        "batch.kubernetes.io/job-completion-index",
+        "leaderworkerset.sigs.k8s.io/worker-index",
+        "training.kubeflow.org/replica-index",
+        "volcano.sh/task-index",
+    }
+)
+OWN_LABELS: Final = frozenset({"statefulset.kubernetes.io/pod-name"})
+"""With INDEX_LABELS, the labels in which Pods of one template differ."""
+_OF_ONE_POD: Final = INDEX_LABELS | OWN_LABELS
 
 
 def leaders_are_enough(state: State, root: Group) -> bool:
@@ -16,3 +34,53 @@ def leaders_are_enough(state: State, root: Group) -> bool:
         each.count for each in root.followers if f"{root.namespace}/{each.leader}" in members.pending
     )
     return members.created < root.min_count <= members.created + expected
+
+
+def lacks_task(state: State, root: Group) -> bool:
+    """Whether a task of `root`, which has not started, has fewer Pods than its minimum."""
+    members = state.members_of(root.key)
+    if not root.task_minimums or state.policy is None or members.bound:
+        return False
+    tasks = Counter(_task_of(state.pods[key]) for key in members.pending)
+    del tasks[None]  # if no Pod has the label, the tasks are unknown
+    return bool(tasks) and any(tasks[task] < count for task, count in root.task_minimums)
+
+
+def needed_members(state: State, group: Group) -> frozenset[str]:
+    """The keys of the members of a PodGroup for which no other member can stand in.
+
+    These are, as far as the minimum has places for them: the minimum of each task, the Pods that are the only
+    ones of their templates, and index 0. Empty if the group needs all its members anyway.
+    """
+    members = state.members_of(group.key)
+    if group.policy != "gang" or (members.created <= group.min_count and not group.task_minimums):
+        return frozenset()
+    found = (state.pods[key] for key in (*members.bound, *members.pending))
+    pods = sorted(
+        (pod for pod in found if pod.deletion is None),
+        key=lambda pod: (not _is_index_zero(pod), pod.node is None, pod.arrival),
+    )
+    needed = {
+        pod.key
+        for task, count in group.task_minimums
+        for pod in [each for each in pods if _task_of(each) == task][:count]
+    }
+    templates = Counter(map(_template_of, pods))
+    alone = {pod.key for pod in pods if templates[_template_of(pod)] == 1}
+    for more in (alone, {pod.key for pod in pods if _is_index_zero(pod)}):
+        if len(needed | more) <= group.min_count:
+            needed |= more
+    return frozenset(needed)
+
+
+def _task_of(pod: Pod) -> str | None:
+    return dict(pod.labels).get(TASK_LABEL)
+
+
+def _is_index_zero(pod: Pod) -> bool:
+    return any(value == "0" and key in INDEX_LABELS for key, value in pod.labels)
+
+
+def _template_of(pod: Pod) -> Hashable:
+    labels = tuple(each for each in pod.labels if each[0] not in _OF_ONE_POD)
+    return pod.spec.shape.requests, pod.spec.shape.images, labels

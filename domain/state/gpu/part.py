@@ -1,12 +1,28 @@
-"""What a State remembers for the policy `gpu`. Under another policy, all of it is empty."""
+"""What a State remembers for the policy `gpu`. Under another policy, only the indexes are filled."""
 
 from collections.abc import Callable, Iterable
 from copy import copy
+from typing import ClassVar
+
+import msgspec
 
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.state.gpu.holds import Holds
+from ganger.domain.log.events import HeldRoom
 from ganger.domain.state.gpu.residents import Residents
+from ganger.domain.state.gpu.setbacks import Setbacks
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
+
+
+class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A gang has held nodes without a break since `since_us`. `room` is what is reserved for it now."""
+
+    room: tuple[HeldRoom, ...]
+    since_us: int
+    turn_us: int = 0
+    """The entry of its namespace in `GpuPart.turns` when the hold began."""
+    passed_by: tuple[str, ...] = ()
+    """The last entities of higher priority that have started on its nodes since another Pod ended there."""
+    FUTILE_AFTER: ClassVar[int] = 3
 
 
 class GpuPart:
@@ -15,15 +31,20 @@ class GpuPart:
     def __init__(self) -> None:
         self.policy: GpuPolicy | None = None
         """The settings; None if the policy does not decide here."""
-        self.holds: Holds = {}
-        """The nodes that are reserved for refused entities."""
+        self.holds: dict[str, HeldNodes] = {}
+        """The nodes that are reserved for refused entities, by their names."""
+        self.turns: dict[str, int] = {}
+        """By namespace: when its last holder got its nodes."""
+        self.setbacks = Setbacks()
         self.vacancies: dict[str, Vacancies] = {}
-        """What running gangs lack, by the subject of their root."""
+        """What gangs lack, by the subject of their root."""
         self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
         """The vacancies of services, by the subject of the service."""
         # Derived from the Pods:
         self.in_use: dict[str, int] = {}
         """The GPUs of the Pods on nodes, by namespace."""
+        self.terminating: dict[str, None] = {}
+        """The keys of the Pods on nodes that are being deleted, in no fixed order."""
         self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
         """The index behind `services.replicas_of`, which makes it when it is first needed."""
         self._residents: Residents | None = None
@@ -33,7 +54,7 @@ class GpuPart:
         for name, value in vars(self).items():
             if isinstance(value, dict):
                 setattr(other, name, value.copy())
-        other.replicas = other._residents = None
+        other.setbacks, other.replicas, other._residents = self.setbacks.copy(), None, None
         return other
 
     def residents(self, pods: Iterable[Pod]) -> Residents:
@@ -46,6 +67,10 @@ class GpuPart:
         """`count` Pods like `pod` have come to `node`. With -1, `pod` has left it."""
         if self._residents is not None:
             (self._residents.add if count > 0 else self._residents.remove)(node, pod.key)
+        if count < 0:
+            self.terminating.pop(pod.key, None)
+        elif pod.deletion is not None:
+            self.terminating[pod.key] = None
         if self.policy is not None and (gpus := gpus_of(pod)):
             total = self.in_use.pop(pod.namespace, 0) + count * gpus
             if total:

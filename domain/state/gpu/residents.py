@@ -5,7 +5,7 @@ from typing import Any
 
 from ganger.domain.state.objects import Pod
 
-_CACHES = 8
+_CACHES = 12
 
 
 class Residents:

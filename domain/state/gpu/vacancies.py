@@ -1,11 +1,11 @@
-"""What running gangs lack under the policy `gpu`: the members that they expect, and since when.
+"""What gangs lack under the policy `gpu`: the members that they expect, and since when.
 
 A vacancy is a member that a gang expects: the successor of a lost Pod, or a follower of a bound leader.
 
 A Pod that is gone leaves no trace in a State. But two rules need to know of it: one keeps capacity for its
 successor, and the other releases a gang that stays below its minimum. So the reducer compares each member
-before and after an event, and records the difference here. A gang that lacks nothing, or has no Pod on a
-node, has no entry.
+before and after an event, and records the difference here. A gang that lacks nothing has no entry. A gang
+that has lost all its members keeps its entry for `holdForLostMember`, even without its group.
 """
 
 from collections import Counter
@@ -20,7 +20,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import final_controller_of
+from ganger.domain.state.wanted_pods import final_controller_of, owner_of
 
 
 class _BoundMember(NamedTuple):
@@ -36,7 +36,7 @@ def reduce_noting_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
     """Call `reduce` for `payload`, and update the vacancies of the gang or the service that it is about."""
-    key = getattr(payload, _KEY_OF_POD[type(payload)]) if type(payload) in _KEY_OF_POD else ""
+    key = getattr(payload, KEY_OF_POD[type(payload)]) if type(payload) in KEY_OF_POD else ""
     before = state.pods.get(key)
     service, was = (before.service, _on_node(state, before)) if before and before.service else (None, None)
     _reduce_for_gangs(reduce, state, payload, position, at)
@@ -71,6 +71,8 @@ def _reduce_for_gangs(
             pass
         case ev.PodUpdated(key=key) | ev.PodDeleted(key=key) if group := _group_awaiting_end_of(state, key):
             pass
+        case ev.PodStuck(pod=key) if group := payload.group or _group_awaiting_end_of(state, key):
+            pass
         case _:
             reduce(state, payload, position, at)
             if isinstance(payload, _GROUP_EVENTS):
@@ -90,13 +92,12 @@ def _reduce_for_gangs(
     # 3. The member has left its node, has got a node, or is being deleted. Or its binding is confirmed.
     name = state.forest.entity_name(group)
     found = state.gpu.vacancies.get(name, _NO_VACANCIES)
-    if now is None:
+    if isinstance(payload, ev.BindingFailed):
         assert was is not None
-        found = (
-            found
-            if isinstance(payload, ev.BindingFailed)
-            else _after_leaving(found, group, pod or was.pod, was, at)
-        )
+        found = _after_failed_binding(state, name, found, was, at)
+    elif now is None or isinstance(payload, ev.PodStuck):
+        assert was is not None
+        found = _after_leaving(found, group, pod or was.pod, was, at)
     elif was is None:
         found = _after_joining(state, found, group, now, at)
     elif now.is_leaving and not was.is_leaving and not _is_victim(now.pod):
@@ -104,7 +105,16 @@ def _reduce_for_gangs(
         found = replace(found, expected=(*found.expected, vacancy_of(now.pod, now.shape, now.node, None)))
     elif not isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
         return
+    if now is None and not state.members_of(group).bound:
+        _drop_expired(state, at)
     _store_vacancies(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
+
+
+def _drop_expired(state: State, at: int) -> None:
+    """Forget the gangs without Pods on nodes whose vacancies are over."""
+    for name in [name for name, found in state.gpu.vacancies.items() if found.expected]:
+        if (root := state.group_of(name)) is None or not state.has_bound(root):
+            _store_vacancies(state, name, at)
 
 
 def note_all_vacancies(state: State, at: int) -> None:
@@ -125,7 +135,7 @@ def note_all_vacancies(state: State, at: int) -> None:
 
 
 _NO_VACANCIES = Vacancies()
-_KEY_OF_POD: dict[type, str] = {
+KEY_OF_POD: dict[type, str] = {
     **dict.fromkeys((ev.PodAdded, ev.PodUpdated, ev.PodDeleted), "key"),
     **dict.fromkeys((ev.PodBound, ev.PodAssumed, ev.PodPlaced, ev.PodEvicted, ev.BindingFailed), "pod"),
 }
@@ -165,15 +175,27 @@ def _is_victim(pod: Pod) -> bool:
 def vacancy_of(member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
     shape, controller = _without_pod_rules(shape), final_controller_of(member)
     group, priority = member.group or "", member.spec.priority
-    return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member))
+    is_victim, owner = _is_victim(member), owner_of(member)
+    return Vacancy(group, member.key, node, shape, since, controller, priority, is_victim, owner)
 
 
 def _without_pod_rules(shape: PodShape) -> PodShape:
     return replace(shape, peer=None, spread=())
 
 
+def _after_failed_binding(state: State, name: str, found: Vacancies, was: _BoundMember, at: int) -> Vacancies:
+    """`found` after a member is pending again. If no member has been bound, the gang has lost nothing."""
+    root = state.group_of(name)
+    if root is None or not state.has_bound(root):
+        return _NO_VACANCIES
+    since = (
+        at if found.short_us is None else found.short_us
+    )  # a repeated refusal keeps the capacity no longer
+    return replace(found, expected=(*found.expected, vacancy_of(was.pod, was.shape, was.node, since)))
+
+
 def _after_leaving(found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int) -> Vacancies:
-    """`found` after `pod` has ended or is gone."""
+    """`found` after `pod` has ended, is gone or is stuck."""
     if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
         expected = (
             replace(each, since_us=at, is_preempted=_is_victim(pod))
@@ -243,12 +265,30 @@ def _store_vacancies(
     A Pod that is only assumed may still lose its node. Then `is_certain` is false, and `short_us` stays.
     """
     before, root = state.gpu.vacancies.pop(name, _NO_VACANCIES), state.group_of(name)
-    if root is None or root.parent is not None or root.policy != "gang" or not state.has_bound(root):
+    if root is not None and (root.parent is not None or root.policy != "gang"):
         return
     found = before if found is None else found
-    if is_certain:
-        is_short = not state.has_minimum(root, dict(found.succeeded))
+    if root is None or not state.has_bound(root):
+        found = Vacancies(tuple(each for each in found.expected if _is_awaited(state, each, at)))
+    elif is_certain:
+        more = Counter(dict(found.succeeded))
+        more.subtract(stuck_members(state))
+        is_short = not state.has_minimum(root, more)
         since = at if found.short_us is None else found.short_us
         found = replace(found, short_us=since if is_short else None)
     if found != _NO_VACANCIES:
         state.gpu.vacancies[name] = found
+
+
+def _is_awaited(state: State, lost: Vacancy, at: int) -> bool:
+    """Whether a gang without Pods on nodes remembers `lost`."""
+    keep_us = state.policy and state.policy.hold_for_lost_member_us
+    if not keep_us or lost.node is None or lost.is_preempted or not (lost.controller or lost.owner):
+        return False
+    return lost.pod in state.gpu.terminating if lost.since_us is None else at < lost.since_us + keep_us
+
+
+def stuck_members(state: State) -> Counter[str]:
+    """How many Pods of each PodGroup are stuck. They are on nodes, but count as lost."""
+    pods = (state.pods.get(key) for key in state.gpu.setbacks.stuck)
+    return Counter(pod.group for pod in pods if pod and pod.group and not pod.terminal)

@@ -8,7 +8,8 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.gpu.holds import Holds
+from ganger.domain.state.gpu.part import HeldNodes
+from ganger.domain.state.gpu.setbacks import Setbacks
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,
@@ -24,11 +25,12 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 16
+FORMAT = 17
 """The version of the encoded form. Snapshots with another version are not used."""
 
-READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, FORMAT)
-"""The versions in which a window of a log may begin. Version 15 knows no services of Pods.
+READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, FORMAT)
+"""The versions in which a window of a log may begin. Version 16 has no setbacks and no turns.
+Version 15 also knows no services of Pods.
 It also has no waits by the cluster's times.
 It also has no holds, and no deadlines of Pods.
 It also has no preferred topologies of groups.
@@ -65,7 +67,9 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     read_objects: dict[str, list[ReadObject]] = {}
     vacancies: dict[str, Vacancies] = {}
     lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
-    holds: Holds = {}
+    holds: dict[str, HeldNodes] = {}
+    turns: dict[str, int] = {}
+    setbacks: Setbacks = msgspec.field(default_factory=Setbacks)
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -132,6 +136,8 @@ def _image_of(state: State) -> _EncodedState:
         listed=sorted(state.listed),
         vacancies=dict(sorted(state.gpu.vacancies.items())),
         holds=dict(sorted(state.gpu.holds.items())),
+        turns=dict(sorted(state.gpu.turns.items())),
+        setbacks=state.gpu.setbacks.sorted(),
         lost_replicas=dict(sorted(state.gpu.lost_replicas.items())),
     )
 
@@ -170,7 +176,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
         state.nodes.put(facts)
     state.absent, state.gpu.vacancies = image.absent, image.vacancies
     state.gpu.lost_replicas = image.lost_replicas
-    state.gpu.holds = image.holds
+    state.gpu.holds, state.gpu.turns, state.gpu.setbacks = image.holds, image.turns, image.setbacks
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }

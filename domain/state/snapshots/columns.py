@@ -256,6 +256,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     refusals: Distinct[str] | None = None
     followers: Distinct[tuple[Followers, ...]] | None = None
     preferences: Distinct[Rack | None] | None = None
+    task_minimums: Distinct[tuple[tuple[str, int], ...]] | None = None
 
     @classmethod
     def of(cls, groups: Sequence[Group]) -> "GroupColumns":
@@ -282,6 +283,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             refusals=Distinct.of([group.refusal for group in groups]),
             followers=Distinct.of([group.followers for group in groups]),
             preferences=Distinct.of([group.preference for group in groups]),
+            task_minimums=Distinct.of([group.task_minimums for group in groups]),
         )
 
     def read(self) -> list[Group]:
@@ -312,6 +314,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             [""] * len(arrivals) if self.refusals is None else self.refusals.read(),
             [()] * len(arrivals) if self.followers is None else self.followers.read(),
             [None] * len(arrivals) if self.preferences is None else self.preferences.read(),
+            [()] * len(arrivals) if self.task_minimums is None else self.task_minimums.read(),
         )
 
 

@@ -2,19 +2,17 @@
 
 from collections import Counter
 from collections.abc import Iterator
-from itertools import chain
 from typing import TypeAlias
 
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
-from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, POD, RESOURCE_CLAIM
-from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.nodes.plugins.claims.claimant import Claimant
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_manifest, made_claims
 from ganger.domain.nodes.plugins.claims.pod_claims import UsedClaim, used_claims
+from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import unread_for_devices, unread_for_volumes
 
 Target: TypeAlias = tuple[str, str]
 """The kind and the key of an object."""
@@ -45,33 +43,21 @@ def contested_devices(state: State) -> set[DeviceId]:
 
 def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
     """Why ganger cannot write the claims that were decided for `pod`; None if it can."""
-    if unread := next(chain(unread_for_volumes(state, pod), unread_for_devices(state, pod)), None):
-        return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
     claimant = state.claimant(pod)
     if claimant.extended and any(each.reserved_for for each in made_claims(claimant, state.devices.claims)):
-        return "ganger does not allocate extended resources from a DeviceClass: use a ResourceClaimTemplate"
-    try:
-        claims = used_claims(claimant, state.devices.claims)
-    except PodRefused as refusal:
-        return str(refusal)
-    if claims and (RESOURCE_CLAIM.name, "") not in state.listed:
-        return (
-            "ganger cannot tell which devices are free: it has not read the ResourceClaims of all namespaces"
-        )
-    return next(filter(None, (_flaw(each, contested) for each in claims)), None)
+        return NO_EXTENDED_RESOURCES
+    if reason := unsupported_claim(state, pod):
+        return reason
+    return next(
+        filter(None, (_flaw(each, contested) for each in used_claims(claimant, state.devices.claims))), None
+    )
 
 
 def _flaw(used: UsedClaim, contested: set[DeviceId]) -> str | None:
     named = f"ResourceClaim {used.facts.key}"
-    if used.kind is not POD:
-        return f"{named} belongs to a PodGroup: ganger reserves claims only for Pods"
     if not used.is_reserved:
         return f"{named} is not reserved for this Pod"
     for each in used.facts.devices:
-        if each.binding_conditions:
-            return (
-                f"{named}: ganger does not allocate devices with binding conditions, such as {each.device_id}"
-            )
         if each.device_id in contested and not each.admin_access:
             return f"{named}: another claim has got the device {each.device_id} meanwhile"
     return None

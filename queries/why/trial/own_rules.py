@@ -9,6 +9,7 @@ from msgspec import Raw
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
+from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.foreign.hyper_nodes import hyper_node_domains
@@ -22,7 +23,6 @@ from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.trial.trial import Trial
 
 NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
-_TASK: Final = "volcano.sh/task-spec"
 _SHARED_GPU: Final = "runai-gpu-group"
 """The label by which KAI names the GPU that a Pod shares."""
 
@@ -88,9 +88,9 @@ def _only_minimum_of_tasks(trial: Trial, group: Group) -> str:
     ):
         return ""
     bound, pending = state.bound_below(group.kind, group.key), pending_in(state, group.key)
-    counted, spare = Counter(dict(pod.labels).get(_TASK) for pod in bound), []
+    counted, spare = Counter(dict(pod.labels).get(TASK_LABEL) for pod in bound), []
     for pod in pending:
-        counted[task := dict(pod.labels).get(_TASK)] += 1
+        counted[task := dict(pod.labels).get(TASK_LABEL)] += 1
         if counted[task] > tasks.get(task, 0):
             spare.append(PodDeleted(key=pod.key, uid=pod.uid, group=pod.group))
     if len(spare) == len(pending):

@@ -25,6 +25,7 @@ from ganger.domain.log.events import (
     PodAdded,
     PodEvicted,
     PodUpdated,
+    Setback,
     Updated,
 )
 from ganger.domain.scheduling.cycle import decide, decide_for, next_due
@@ -172,7 +173,7 @@ class Trial:
                     self.now = max(self.now, due)
                     continue
                 batch.payloads += decided
-                takes_room = any(not isinstance(each, NodesHeld) for each in decided[1:])
+                takes_room = any(not isinstance(each, NodesHeld | Setback) for each in decided[1:])
                 if self.line is None and isinstance(attempt := decided[0], GroupAttempted) and takes_room:
                     entity = state.queue.entities[attempt.entity]
                     self.line = hopeless.line_before(

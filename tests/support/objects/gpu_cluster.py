@@ -4,6 +4,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gpu.stuck import next_stuck
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
@@ -45,7 +46,11 @@ class GpuCluster(MemoryCluster):
         end = self.now + seconds * SECOND
         while True:
             self.let_nodes_act().decide()
-            moments = (self.kubelet.next_due(self.state), next_due(self.state, self.now))
+            moments = (
+                self.kubelet.next_due(self.state),
+                next_due(self.state, self.now),
+                next_stuck(self.state),
+            )
             due = min((each for each in moments if each is not None), default=None)
             if due is None or due > end:
                 break

@@ -169,7 +169,7 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
             Ref.of(held.entity),
             f", {until(held)}",
         )
-    (job,) = jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])
+    job = next(iter(jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])), Ref.of(held.entity))
     return (f"capacity on {where} is reserved for {expected(held)} of ", job, f", {until(held)}")
 
 

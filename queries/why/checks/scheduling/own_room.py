@@ -116,6 +116,8 @@ def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
     elif found.reason is NoHoldReason.TOO_LONG:
         waited = duration(case.now - entity.timestamp)
         yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
+    elif found.reason is NoHoldReason.PASSED:
+        yield ("jobs of a higher priority kept taking the nodes that it had reserved",)
     elif found.reason is NoHoldReason.NEVER_FITS:
         if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
             yield ("it would not fit if the other jobs ended",)

@@ -1,0 +1,68 @@
+"""Avoid a node that refuses: which nodes are closed after device errors, and which have refused a job.
+
+A job tries the nodes that have refused it last. From the second refusal in a row it also skips such a node,
+for a time that doubles, so that it can wait for other nodes. `state/gpu/refusals` keeps the records.
+"""
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.resources import GPU_DEVICES, PODS
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.state.gpu.refusals import closes_to, job_of
+from ganger.domain.state.gpu.setbacks import Refusal
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import is_extended
+
+_ONE_SLOT: Final = PodShape()
+
+
+def closed_nodes(state: State, namespace: str, now: int) -> list[str]:
+    """The nodes whose devices no Pod of `namespace` may use at `now`."""
+    return sorted(
+        node
+        for node, errors in state.gpu.setbacks.device_errors.items()
+        if closes_to(errors, namespace) and (now < errors.until_us or errors.probe is not None)
+    )
+
+
+def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
+    """The refusals of the job of `entity`, the oldest first."""
+    if not (refusals := state.gpu.setbacks.refusals):
+        return ()
+    job = job_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
+    return tuple(each for each in refusals.get(job, ()) if each.node in state.nodes)
+
+
+def ends_of_avoidance(state: State) -> Iterator[int]:
+    """The times at which an avoided node can be tried again without an event."""
+    setbacks = state.gpu.setbacks
+    yield from (each.until_us for each in setbacks.device_errors.values())
+    yield from (each.until_us for of_job in setbacks.refusals.values() for each in of_job)
+
+
+def leave_out(usage: NodeUsage, nodes: Iterable[str]) -> None:
+    """Let no Pod fit on `nodes`, whichever Pods end there."""
+    _reserve_all_of(usage, nodes, PODS, _ONE_SLOT)
+
+
+def leave_out_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
+    """Let no Pod with extended resources fit on `nodes`, whichever Pods end there."""
+    for node in nodes:
+        row = usage.columns.row[node]
+        amounts = zip(usage.columns.resources, usage.allocatable[:, row].tolist(), strict=True)
+        devices = sorted(each for each in amounts if each[1] and is_extended(each[0]))
+        usage.reserve_all({row: 1}, PodShape(requests=tuple(devices)))
+
+
+def leave_out_claimed_gpus(usage: NodeUsage, nodes: Iterable[str]) -> None:
+    """Count no GPU device of `nodes` as free, whichever Pods end there."""
+    _reserve_all_of(usage, nodes, GPU_DEVICES, PodShape(requests=((GPU_DEVICES, 1),)))
+
+
+def _reserve_all_of(usage: NodeUsage, nodes: Iterable[str], resource: str, one: PodShape) -> None:
+    if rows := [usage.columns.row[node] for node in nodes]:
+        has = usage.allocatable[usage.columns.column[resource]]
+        usage.reserve_all({row: int(has[row]) for row in rows}, one)

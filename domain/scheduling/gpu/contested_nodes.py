@@ -1,0 +1,89 @@
+"""The GPUs that count for the order `fair`: those on the nodes for which several namespaces wait.
+
+So the use of one pool does not count against a team in another pool.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+
+import numpy as np
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.readable_amounts import is_gpu
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.state.state import State
+
+
+def could_take(usage: NodeUsage, shape: PodShape) -> Mask:
+    """The nodes that could take a Pod of `shape` if they were empty."""
+    ask = usage.ask(shape)
+    mask: Mask = eligibility(usage, shape).allowed & (not ask.unknown)
+    for column, amount in ask.columns:
+        mask &= usage.allocatable[column] >= amount
+    return mask
+
+
+def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
+    """The GPUs that each namespace uses on the nodes that waiting Pods of several namespaces could use."""
+    if not len(state.nodes):
+        return state.gpu.in_use
+    waiting = set(_waiting(state))
+    stamp = state.nodes.arranged(), waiting
+    if not (nodes := state.remembered(_uncontested, stamp, lambda: _uncontested(state, waiting))):
+        return state.gpu.in_use
+    elsewhere = _gpus_on(state, nodes)
+    return {namespace: gpus - elsewhere[namespace] for namespace, gpus in state.gpu.in_use.items()}
+
+
+def _waiting(state: State) -> Iterator[tuple[str, PodShape]]:
+    """The namespaces with the pools that they wait for. Of the entities not tried yet, the first counts."""
+    named, claims = state.gpu_claims.named, bool(state.gpu_claims.pods)
+    for demand, lines in state.queue.candidates.lines.items():
+        for namespace, line in lines.items():
+            if demand is None:
+                shapes = {pod.spec.shape for pod in state.pending_of(state.queue.entities[line[0][1]])}
+            else:
+                shapes = {shape for shape, _ in demand.counts}
+            pools = (_pool_of(shape, named) for shape in shapes)
+            yield from ((namespace, pool) for pool in pools if pool.requests or claims)
+
+
+@lru_cache(maxsize=4096)
+def _pool_of(shape: PodShape, named: tuple[str, ...]) -> PodShape:
+    """The parts of `shape` that choose its pool, which many shapes share."""
+    return PodShape(
+        requests=tuple((name, 1) for name, _ in shape.requests if is_gpu(name, named)),
+        tolerations=shape.tolerations,
+        node_selector=shape.node_selector,
+        required=shape.required,
+    )
+
+
+def _uncontested(state: State, waiting: set[tuple[str, PodShape]]) -> frozenset[str]:
+    """The nodes with GPUs for which at most one namespace waits."""
+    usage = state.nodes.for_cycle()
+    wanted: dict[str, Mask] = {}
+    for namespace, pool in waiting:
+        wanted[namespace] = could_take(usage, pool) | wanted.get(namespace, False)
+    namespaces = sum(wanted.values(), np.zeros(len(usage), dtype=np.int64))
+    return frozenset(usage.names[row] for row in np.flatnonzero((namespaces <= 1) & usage.columns.has_gpus))
+
+
+def _gpus_on(state: State, nodes: frozenset[str]) -> Counter[str]:
+    """The GPUs in use on `nodes`, by namespace. Only the nodes that have changed are counted again."""
+    known, changed = state.residents.derived(_gpus_on)
+    if known.get("nodes") != nodes:
+        known.update(nodes=nodes, by_node={}, total=Counter())
+        changed |= nodes
+    total: Counter[str] = known["total"]
+    for node in changed & nodes:
+        total.subtract(known["by_node"].get(node, ()))
+        here = known["by_node"][node] = Counter[str]()
+        for pod in map(state.pods.__getitem__, state.residents.on(node)):
+            here[pod.namespace] += state.gpus_of(pod)
+        total.update(here)
+    changed.clear()
+    return total

@@ -1,0 +1,60 @@
+"""The claims that ganger cannot write in a real cluster, so that it refuses their Pods."""
+
+from collections.abc import Iterable
+from itertools import chain
+from typing import Final
+
+import msgspec
+
+from ganger.domain.devices.allocations import AllocatedDevice, allocation_of
+from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
+from ganger.domain.log import events as ev
+from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.pod_claims import used_claims
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import unread_for_devices, unread_for_volumes
+
+NO_EXTENDED_RESOURCES: Final = (
+    "ganger does not allocate extended resources from a DeviceClass: use a ResourceClaimTemplate"
+)
+
+
+def unsupported_claim(state: State, pod: Pod) -> str | None:
+    """Why ganger refuses `pod` on any node; None if it does not."""
+    if unread := next(chain(unread_for_volumes(state, pod), unread_for_devices(state, pod)), None):
+        return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
+    try:
+        claims = used_claims(state.claimant(pod), state.devices.claims)
+    except PodRefused as refusal:
+        return str(refusal)
+    if claims and (RESOURCE_CLAIM.name, "") not in state.listed:
+        return (
+            "ganger cannot tell which devices are free: it has not read the ResourceClaims of all namespaces"
+        )
+    for used in claims:
+        if used.kind is not POD:
+            return (
+                f"ResourceClaim {used.facts.key} belongs to a PodGroup: ganger reserves claims only for Pods"
+            )
+        if reason := _unsupported_device(used.facts.key, used.facts.devices):
+            return reason
+    return None
+
+
+def unsupported_choice(chosen: Iterable[ev.ClaimPayload]) -> str | None:
+    """Why ganger could not write the devices that an attempt has `chosen`; None if it could."""
+    for each in chosen:
+        if isinstance(each, ev.ResourceClaimAdded):
+            return NO_EXTENDED_RESOURCES
+        if isinstance(each, ev.DevicesAllocated):
+            devices = allocation_of(msgspec.json.decode(each.allocation)).devices
+            if reason := _unsupported_device(each.claim, devices):
+                return reason
+    return None
+
+
+def _unsupported_device(claim: str, devices: Iterable[AllocatedDevice]) -> str | None:
+    rule = "ganger does not allocate devices with binding conditions"
+    found = (each.device_id for each in devices if each.binding_conditions)
+    return next((f"ResourceClaim {claim}: {rule}, such as {device}" for device in found), None)

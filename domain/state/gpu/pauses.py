@@ -1,0 +1,51 @@
+"""Paused preemptions and holds. A decision begins a pause, and the entity remembers it until it starts."""
+
+from msgspec.structs import replace
+
+from ganger.domain.errors import CorruptLog
+from ganger.domain.log import events as ev
+from ganger.domain.state.gpu.setbacks import Pause
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+
+
+def doubled(length: int, times: int) -> int:
+    """`length`, doubled so many `times`. The limit keeps a time within 64 bits."""
+    return min(length << min(times, 60), 2**52)
+
+
+def paused(state: State, pause: ev.PreemptionPaused | ev.HoldPaused, _: int, __: int) -> None:
+    if pause.entity not in state.queue.entities:
+        raise CorruptLog(f"{pause.entity} cannot be paused: it is not in the queue")
+    if state.policy is not None:
+        setbacks = state.gpu.setbacks
+        pauses = setbacks.holds if isinstance(pause, ev.HoldPaused) else setbacks.preemptions
+        pauses[pause.entity] = Pause(pauses.get(pause.entity, Pause()).times + 1, pause.until)
+
+
+def has_evicted(state: State, preemptor: str) -> None:
+    preemptions = state.gpu.setbacks.preemptions
+    preemptions[preemptor] = replace(preemptions.get(preemptor, Pause()), has_evicted=True)
+
+
+def pod_bound(state: State, pod: Pod) -> None:
+    """The evictions for a gang have paid once it has its minimum, also if further members still wait."""
+    root = state.group_of(name := state.entity_name(pod))
+    if root is None or state.has_minimum(root):
+        state.gpu.setbacks.preemptions.pop(name, None)
+
+
+def drop_ended_pauses(state: State) -> None:
+    """Forget the entities that wait no more. A Pod that is only assumed can still come back."""
+    setbacks = state.gpu.setbacks
+    for pauses in (setbacks.preemptions, setbacks.holds):
+        for name in [name for name in pauses if name not in state.queue.entities]:
+            if not _is_being_bound(state, name):
+                del pauses[name]
+
+
+def _is_being_bound(state: State, name: str) -> bool:
+    kind, _, key = name.partition("/")
+    leaves = () if kind == "Pod" else state.leaves_of(kind, key)
+    bound = (pod for leaf in leaves for pod in reversed(state.members_of(leaf).bound))
+    return bool(state.assumed) and any(pod in state.assumed for pod in (bound if leaves else [key]))

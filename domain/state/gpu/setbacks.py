@@ -1,0 +1,62 @@
+"""The records of what has gone wrong under the policy `gpu`. `stuck`, `refusals` and `pauses` fold them."""
+
+import msgspec
+
+
+class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """`node` has refused Pods of one job `times` in a row, last the Pod `pod` at `at_us`, for `reason`."""
+
+    node: str
+    pod: str
+    reason: str
+    times: int
+    at_us: int
+    until_us: int
+    """Until then the job skips the node. Afterwards it tries the node last."""
+
+
+class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """The `jobs` whose Pods a kubelet has rejected for their devices since it last admitted such a Pod."""
+
+    jobs: tuple[str, ...] = ()
+    times: int = 0
+    """How often the node has been closed."""
+    until_us: int = 0
+    """Until then the node is closed. Afterwards one job may try it."""
+    probe: str | None = None
+    """The key of the Pod that tries the node. The node is closed until its kubelet answers."""
+
+    @property
+    def namespace(self) -> str | None:
+        """The one namespace of all `jobs`, to which alone the node is closed; None if there are several."""
+        first, *others = {job.split("/")[1] for job in self.jobs}
+        return None if others else first
+
+
+class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """The preemption or the hold of an entity has been paused `times`, last until `until_us`."""
+
+    times: int = 0
+    until_us: int = 0
+    has_evicted: bool = False
+    """Whether the entity has evicted Pods since, without starting."""
+
+
+class Setbacks(msgspec.Struct, array_like=True):
+    """The values in the fields are frozen."""
+
+    stuck: dict[str, int] = {}
+    """Since when each stuck Pod has been stuck, by its key."""
+    refusals: dict[str, tuple[Refusal, ...]] = {}
+    """By the subject of a job (`refusals.job_of`), the oldest first."""
+    device_errors: dict[str, DeviceErrors] = {}
+    """By node."""
+    preemptions: dict[str, Pause] = {}
+    holds: dict[str, Pause] = {}
+    """Both by the name of the entity."""
+
+    def copy(self) -> "Setbacks":
+        return Setbacks(*map(dict, msgspec.structs.astuple(self)))
+
+    def sorted(self) -> "Setbacks":
+        return Setbacks(*(dict(sorted(each.items())) for each in msgspec.structs.astuple(self)))
