@@ -24,6 +24,7 @@ from ganger.api.routers import (
     diff,
     disagreements,
     discovery,
+    export,
     health,
     history,
     kube_events,
@@ -106,6 +107,7 @@ def create_app(
         config.router,
         diff.router,
         disagreements.router,
+        export.router,
         whatif.router,
     )
     for router in (*own, timeline.router, attempts.router, log.router, state.router, replay.router):

@@ -69,11 +69,12 @@ class Slots:
 
 class AllSlots:
     """The slots of one server: one set for questions such as `why`, which may take seconds, one for long
-    lists."""
+    lists, and one for exports, which last as long as their clients read."""
 
     def __init__(self) -> None:
         self.questions = Slots(made=3, waiting=12)
         self.lists = Slots(made=2, waiting=256)
+        self.exports = Slots(made=2, waiting=0)
 
 
 def slots_of(request: Request) -> AllSlots:

@@ -19,6 +19,8 @@ MOST_INT64 = 2**63 - 1
 """The largest number in Kubernetes' API."""
 
 At = Annotated[str | None, Query(description=AT)]
+From = Annotated[str | None, Query(alias="from", description="the same as `since`")]
+To = Annotated[str | None, Query(description="the same as `until`")]
 After = Annotated[int, Query(ge=0, description="only events after this position")]
 Position = Annotated[int, Path(ge=0, description="a position of the event log")]
 Limit = Annotated[int, Query(ge=1, le=10_000, description="at most so many")]
@@ -33,6 +35,22 @@ def moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = 
         return moment_of(cluster, at, may_precede=may_precede)
     except ValueError as error:
         raise bad_value(field, at, str(error)) from error
+
+
+def under_either_name(
+    field: str, text: str | None, other: str, other_text: str | None
+) -> tuple[str, str | None]:
+    """The name and the value of a parameter that has two names. Raises BadRequest if both are given."""
+    if other_text is None:
+        return field, text
+    if text is not None:
+        raise bad_value(other, other_text, f"cannot be used together with {field}")
+    return other, other_text
+
+
+def edge(cluster: Cluster, field: str, text: str | None, *, may_precede: bool = False) -> Moment | None:
+    """As `moment`, for an end of a period, which can be left out."""
+    return None if text is None else moment(cluster, text, field, may_precede=may_precede)
 
 
 def check_reached(cluster: Cluster, position: int, field: str) -> None:

@@ -15,6 +15,7 @@ class FromServer(GangerError):
     def __init__(self, reason: str, message: str) -> None:
         super().__init__(f"Error from server ({reason}): {message}")
         self.reason = reason
+        self.message = message
 
 
 def in_lower_case(error: click.ClickException) -> str:

@@ -16,6 +16,7 @@ from click.shell_completion import CompletionItem
 from ganger.cli.errors import FromServer, about_file, in_lower_case
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.cli.source.kubectl_flags import is_only_of_plugin, with_kubectl_flags, without_truth_values
+from ganger.cli.source.store_options import with_store_options
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
@@ -44,7 +45,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "queue": "Print the scheduling queue, in the order of the next attempts.",
         "whatif": "Simulate a change, now or in the past, and print which jobs it affects.",
         "plan": "Run past jobs again, with other nodes, other queues or another policy.",
-        "ui": "Open the web page of a saved or running cluster.",
+        "ui": "Open the web page of a store, or of a saved or running cluster.",
         "mcp": "Answer the questions of an agent, as an MCP server on standard input and output.",
         "dump": "Save all that an answer needs in a file.",
         "dump-command": "Print the kubectl command that saves all that an answer needs.",
@@ -101,7 +102,7 @@ class Commands(click.Group):
         command: click.Command = import_module(f"ganger.cli.commands.{module}").command
         # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
         is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"
-        return with_kubectl_flags(command) if is_plugin else command
+        return with_store_options(cmd_name, with_kubectl_flags(command) if is_plugin else command)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

@@ -1,4 +1,4 @@
-"""Moments as people write them: `--at 120`, `-2h`, `02:00`, `yesterday 14:30`, `2026-12-17`.
+"""Moments as people write them: `--at 120`, `2h`, `02:00`, `yesterday 14:30`, `2026-12-17`.
 
 Times without a zone are in that of this machine.
 """
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
     from ganger.queries.times.moments import Moment
     from ganger.worker.cluster import Cluster
 
-FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (-2h)"
+FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (2h)"
 
-_OF_STORES = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
+OF_STORES = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
 """The forms that stores and servers take, too, and check."""
 
 
@@ -39,24 +39,17 @@ class MomentText(click.ParamType):
         except ValueError as error:
             self.fail(f"{value!r}: {error}", param, ctx)
         if meant is None:
-            if _OF_STORES.fullmatch(value) is None:
+            if OF_STORES.fullmatch(value) is None:
                 self.fail(f"{value!r} must be {FORMS}", param, ctx)
-            return value
+            # Servers of earlier releases take an age only with its minus.
+            return f"-{value.removeprefix('-')}" if AGE.fullmatch(value) else value
         if meant > now and not self.may_be_future:
             self.fail(f"{value!r} is {_written(meant)}, which is in the future", param, ctx)
         note(f"{value} is {_written(meant)}")
         return meant.astimezone(UTC).isoformat().replace("+00:00", "Z")
 
 
-class AgeOrMoment(MomentText):
-    """A moment, where an age needs no minus: `30d`."""
-
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """`value` as stores and servers take it."""
-        return super().convert(f"-{value}" if _OF_STORES.fullmatch(f"-{value}") else value, param, ctx)
-
-
-class WindowEdge(AgeOrMoment):
+class WindowEdge(MomentText):
     """An edge of a window of time, such as a month that is not over."""
 
     may_be_future = True

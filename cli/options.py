@@ -11,7 +11,7 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.moments import MomentText
+from ganger.cli.moments import OF_STORES, MomentText
 from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.domain.admission.label_selectors import LabelSelector, parse_labels
 from ganger.domain.kube.kinds import KINDS
@@ -50,7 +50,7 @@ class MomentOrFile(MomentText):
         path = Path(value)
         if path == STANDARD or path.exists():
             return path
-        if path.suffix:
+        if path.suffix and OF_STORES.fullmatch(str(value)) is None:
             self.fail(f"there is no file {str(value)!r}", param, ctx)
         return super().convert(str(value), param, ctx)
 
@@ -145,7 +145,7 @@ followed_namespaces_option: Decorator = click.option(
 at_option: Decorator = click.option(
     "--at",
     type=MomentText(),
-    help="Use the state at a position (120), a time (02:00, 'yesterday 14:30') or an age (-2h).",
+    help="Use the state at a position (120), a time (02:00, 'yesterday 14:30') or an age (2h).",
 )
 server_option: Decorator = click.option(
     "--server", metavar="URL", help="Ask a running `ganger serve` instead of the store."

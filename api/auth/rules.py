@@ -63,6 +63,7 @@ def access_rules() -> Mapping[str, AccessRule]:
         f"GET {_OWN}/attempts/{{position}}": _always(PathRight("get", f"{_OWN}/attempts")),
         f"GET {_OWN}/state": _always(PathRight("get", f"{_OWN}/state"), right_to_see()),
         f"GET {_OWN}/disagreements": _always(PathRight("get", f"{_OWN}/disagreements"), right_to_see()),
+        f"GET {_OWN}/export": _always(right_to_see(), PathRight("get", f"{_OWN}/export")),
         f"PUT {_OWN}/config": _always(PathRight("put", f"{_OWN}/config")),
         f"POST {_OWN}/replay": _always(PathRight("post", f"{_OWN}/replay"), right_to_see()),
         f"POST {_OWN}/whatif": _always(ResourceRight("create", "pods", subresource="whatif"), right_to_see()),

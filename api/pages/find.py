@@ -16,6 +16,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.queries.lookup.named_like import similar_objects
 from ganger.queries.lookup.search import search
 from ganger.queries.times.moments import is_moment
+from ganger.queries.times.written_times import AGE
 from ganger.store.catalog import stream_summaries
 from ganger.store.log import stream_names
 from ganger.worker.cluster import Cluster
@@ -90,12 +91,13 @@ def _created_within_a_minute(cluster: Cluster, subject: str, now: int) -> int | 
 def _name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
     """The name, which may be empty, and the moment after or before it. `job llama` is `job/llama`.
 
-    A number alone is a part of a name.
+    A number alone is a part of a name. So is an age without its minus, such as `3d`.
     """
     if len(words) == 1 and words[0].isdecimal():
         return words[0], None
     for name, rest in (([], words), (words[:1], words[1:]), (words[:2], words[2:]), (words[-1:], words[:-1])):
         text = " ".join(rest).removeprefix("at ")
-        if moment := text if is_moment(text) else exact_time(cluster, text):
+        may_be_name = AGE.fullmatch(text) is not None and not text.startswith("-")
+        if moment := text if is_moment(text) and not may_be_name else exact_time(cluster, text):
             return "/".join(name).lower(), moment
     return "/".join(words).lower(), None

@@ -33,7 +33,7 @@ from ganger.worker.error_status import status_code
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
 
-_OF_VIEW = ("from", "to", "resource", "namespace", "cause", "sort")
+_OF_VIEW = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort")
 """The parameters of the chart and of the list of jobs, which stay when the moment changes."""
 
 

@@ -1,7 +1,8 @@
 """The part of a page that shows the cluster over time, and leads to its other moments.
 
-The URL has all that the user chose: `at` is the moment, `from` and `to` are the window, and `resource` is
-what the chart shows. So each control is a link, and `slider.js` only adds other ways to follow one.
+The URL has all that the user chose: `at` is the moment, `from` and `to` (or `since` and `until`) are the
+window, and `resource` is what the chart shows. So each control is a link, and `slider.js` only adds other
+ways to follow one.
 """
 
 from collections.abc import Mapping
@@ -10,13 +11,15 @@ from functools import partial
 from ganger.api.errors import bad_value
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.timeline_chart import chart_of, column_starts, marks_of, resources_in
-from ganger.api.queries import time
+from ganger.api.queries import time, under_either_name
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro, without_zeros
 from ganger.queries.past.timeline import moments_at
 from ganger.queries.times.time_window import TimeWindow, gang_in_time, until_now, window_of_log
 from ganger.worker.cluster import Cluster
+
+_NO_WINDOW: dict[str, str | None] = dict.fromkeys(("since", "until", "from", "to"))
 
 
 async def chart_part(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None = None) -> str:
@@ -53,7 +56,7 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
         "marks": list(marks_of(chart, attempts)),
         "before": [each.position for each in attempts if each.position < page.position],
         "after": [each.position for each in attempts if each.position > page.position],
-        "moves": _moves(page, window, whole) | {"reset": chosen and page.changed({"from": None, "to": None})},
+        "moves": _moves(page, window, whole) | {"reset": chosen and page.changed(_NO_WINDOW)},
         "is_later": page.moment.now > window.end,
     }
 
@@ -61,12 +64,14 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
 def _chosen_window(
     cluster: Cluster, query: Mapping[str, str], whole: TimeWindow, possible: TimeWindow
 ) -> TimeWindow | None:
-    """The window of `from` and `to`, None if both are left out. Raises BadRequest, Expired as `time`."""
-    begin, end = (time(cluster, field, query.get(field)) for field in ("from", "to"))
+    """The window in `query`, None if it has neither end. Raises BadRequest, Expired as `time`."""
+    since = under_either_name("since", query.get("since"), "from", query.get("from"))
+    until = under_either_name("until", query.get("until"), "to", query.get("to"))
+    begin, end = time(cluster, *since), time(cluster, *until)
     if begin is None and end is None:
         return None
     if begin is not None and end is not None and end < begin:
-        raise bad_value("to", query["to"], f"must not be before from, {query['from']}")
+        raise bad_value(*until, f"must not be before {since[0]}, {since[1]}")
     begin = whole.begin if begin is None else possible.nearest(begin)
     if end is None:
         end = whole.end if begin < whole.end else possible.end
@@ -91,7 +96,7 @@ def _moves(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> dict[str, 
 def _link(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> str:
     """The page with another window. One that ends with the log has no `to`, so that it grows with the log."""
     end = None if window.end == whole.end else _written(window.end)
-    return page.changed({"from": _written(window.begin), "to": end})
+    return page.changed(_NO_WINDOW | {"from": _written(window.begin), "to": end})
 
 
 def _written(at: int) -> str:

@@ -7,17 +7,18 @@ from fastapi.responses import Response
 
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute
-from ganger.api.queries import moment
+from ganger.api.queries import From, To, edge, under_either_name
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
+from ganger.domain.errors import BadRequest
 from ganger.domain.explaining.difference import StateDifference
 from ganger.queries.past.diff import compare
 from ganger.queries.times.moments import FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
-From = Annotated[str, Query(alias="from", description=FORMS)]
-To = Annotated[str | None, Query(alias="to", description=f"{FORMS}; now if left out")]
+Since = Annotated[str | None, Query(description=f"{FORMS}; required, unless `from` is given")]
+Until = Annotated[str | None, Query(description=f"{FORMS}; now if left out")]
 
 
 @router.get(
@@ -25,8 +26,12 @@ To = Annotated[str | None, Query(alias="to", description=f"{FORMS}; now if left 
     summary="Differences between two points in time",
     responses=answers(StateDifference, 400, 404, 410, 429),
 )
-def diff(served: Existing, since: From, until: To = None) -> Response:
+def diff(
+    served: Existing, since: Since = None, until: Until = None, from_: From = None, to: To = None
+) -> Response:
     """Objects that were created, changed or deleted, and changes of the queue."""
     cluster = served.cluster
-    first = moment(cluster, since, "from")
-    return json_reply(compare(cluster, first, None if until is None else moment(cluster, until, "to")))
+    first = edge(cluster, *under_either_name("since", since, "from", from_))
+    if first is None:
+        raise BadRequest("since: Required value")
+    return json_reply(compare(cluster, first, edge(cluster, *under_either_name("until", until, "to", to))))

@@ -7,14 +7,15 @@ from fastapi.responses import Response
 
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import ScanRoute
-from ganger.api.queries import moment
+from ganger.api.queries import edge
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.queries.disagreements.listing import DisagreementList, disagreements
+from ganger.queries.times.moments import FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
 
-Bound = Annotated[str | None, Query(description="a position, a time or an age such as -2h")]
+Bound = Annotated[str | None, Query(description=FORMS)]
 
 
 @router.get(
@@ -30,6 +31,5 @@ def list_disagreements(
 ) -> Response:
     """Each with the smallest manifests that show it. For clusters that another scheduler runs."""
     cluster = served.cluster
-    first = None if since is None else moment(cluster, since, "since", may_precede=True)
-    last = None if until is None else moment(cluster, until, "until")
+    first, last = edge(cluster, "since", since, may_precede=True), edge(cluster, "until", until)
     return json_reply(disagreements(cluster, since=first, until=last, limit=limit))

@@ -12,7 +12,7 @@ from pydantic import BaseModel, Field
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
 from ganger.api.errors import bad_value
-from ganger.api.queries import check_reached, state_in, time
+from ganger.api.queries import check_reached, state_in, time, under_either_name
 from ganger.api.replies import bytes_reply, items_body, json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
@@ -138,9 +138,7 @@ def _excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
     for each in query.type:
         if each not in PAYLOADS:
             raise bad_value("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
-    if query.at is not None and query.until is not None:
-        raise bad_value("at", query.at, "cannot be used together with until")
-    field, end = ("until", query.until) if query.at is None else ("at", query.at)
+    field, end = under_either_name("until", query.until, "at", query.at)
     since = Edge.of(query.since, time(cluster, "since", query.since))
     return Excerpt(cluster, ref, since, Edge.of(end, time(cluster, field, end))).existing()
 

@@ -7,7 +7,7 @@ from fastapi.responses import Response
 
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute
-from ganger.api.queries import moment
+from ganger.api.queries import From, To, edge, under_either_name
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import subject_of
@@ -17,8 +17,8 @@ from ganger.queries.times.moments import FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
-From = Annotated[str | None, Query(alias="from", description=f"{FORMS}; a day before the end if left out")]
-To = Annotated[str | None, Query(alias="to", description=f"{FORMS}; now if left out")]
+Since = Annotated[str | None, Query(description=f"{FORMS}; a day before the end if left out")]
+Until = Annotated[str | None, Query(description=f"{FORMS}; now if left out")]
 Points = Annotated[int, Query(ge=LEAST_POINTS, le=MOST_POINTS, description="at most so many samples")]
 About = Annotated[
     str | None,
@@ -30,15 +30,18 @@ About = Annotated[
 def cluster_over_time(
     request: Request,
     served: Existing,
-    since: From = None,
-    until: To = None,
+    *,
+    since: Since = None,
+    until: Until = None,
+    from_: From = None,
+    to: To = None,
     points: Points = USUAL_POINTS,
     about: About = None,
 ) -> Response:
     """What nodes have, what is in use and what waits, at round times; and what happened to an object."""
     cluster = served.cluster
-    first = None if since is None else moment(cluster, since, "from", may_precede=True)
-    last = None if until is None else moment(cluster, until, "to")
+    first = edge(cluster, *under_either_name("since", since, "from", from_), may_precede=True)
+    last = edge(cluster, *under_either_name("until", until, "to", to))
     subject = None
     if about is not None:
         kind, _, key = subject_of(request, about, "object").partition("/")

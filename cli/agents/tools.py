@@ -40,7 +40,9 @@ Home = Annotated[str | None, Field(pattern=_LABEL, description="Default: any in 
 Within = Annotated[str | None, Field(pattern=_LABEL, description="Default: all namespaces.")]
 At = Annotated[
     str | None,
-    Field(max_length=64, description="A past time of a record: -2h, a time in RFC 3339, or a log position."),
+    Field(
+        max_length=64, description="A past time of a record: 2h (ago), a time in RFC 3339, or a log position."
+    ),
 ]
 Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
 MostKb = Annotated[int, Field(ge=MOST_KB, le=512, description="The size limit of the answer, in kB.")]
@@ -99,15 +101,17 @@ class Tools:
         name: Name,
         namespace: Home = None,
         before: Annotated[int | None, Field(ge=1, description="Only steps before this position.")] = None,
+        since: At = None,
+        until: At = None,
         max_kb: MostKb = MOST_KB,
     ) -> Annotated[CallToolResult, results.HistoryAnswer]:
         """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
         with (
             self._source.asked() as asked,
-            naming(asked.questions, self._target(name, namespace), None) as target,
+            naming(asked.questions, self._target(name, namespace), until) as target,
         ):
-            limit = max_kb * _ITEMS_PER_KB
-            page = asked.questions.story(target, AskedPeriod(), newest_first=True, limit=limit, before=before)
+            period, limit = AskedPeriod(since, until), max_kb * _ITEMS_PER_KB
+            page = asked.questions.story(target, period, newest_first=True, limit=limit, before=before)
 
         def next_page(items: list[dict[str, Any]]) -> str:
             has_more = page.next is not None or len(items) < len(page.items)

@@ -12,6 +12,7 @@ from ganger.cli.errors import FromServer
 from ganger.cli.files import Manifests, naming_the_place, read_configuration
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.source.store_options import after_store_options
 from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
 
 
@@ -20,7 +21,8 @@ class _ShowByDefault(click.Group):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """The arguments, with `show` before them if there is no command."""
-        named = bool(args) and (not args[0].startswith("-") or args[0] in ctx.help_option_names)
+        rest = after_store_options(args)
+        named = bool(rest) and (not rest[0].startswith("-") or rest[0] in ctx.help_option_names)
         return super().parse_args(ctx, args if named else ["show", *args])
 
 

@@ -13,13 +13,15 @@ from ganger.domain.explaining.difference import StateDifference
 
 @click.command()
 @click.option(
+    "--since",
     "--from",
     "since",
     type=options.MomentOrFile(),
     required=True,
-    help="A position (120), a time, or an age (-2h); or a file with the output of `kubectl get -o yaml`.",
+    help="A position (120), a time, or an age (2h); or a file with the output of `kubectl get -o yaml`.",
 )
 @click.option(
+    "--until",
     "--to",
     "until",
     type=options.MomentOrFile(),
@@ -88,6 +90,6 @@ def _difference(settings: Settings, since: str, until: str | None, *, server: st
     from ganger.queries.past.diff import compare
 
     with open_for_reading(settings) as cluster:
-        first = moment_of(cluster, since, "--from")
+        first = moment_of(cluster, since, "--since/--from")
         assert first is not None
-        return compare(cluster, first, moment_of(cluster, until, "--to"))
+        return compare(cluster, first, moment_of(cluster, until, "--until/--to"))

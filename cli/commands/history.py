@@ -21,7 +21,7 @@ from ganger.queries.tables.unsafe_characters import escaped
 @click.command()
 @click.argument("words", metavar="[KIND/]NAME", nargs=-1, required=True, type=options.KindName())
 @options.namespace_option
-@click.option("--since", type=MomentText(), help="Start at this position, time or age (-2h).")
+@click.option("--since", type=MomentText(), help="Start at this position, time or age (2h).")
 @click.option("--until", "--at", "until", type=MomentText(), help="End at this position, time or age.")
 @click.option("--story", is_flag=True, help="A few lines: each wait once, with its length and its cause.")
 @click.option(

@@ -1,7 +1,7 @@
 """`ganger log`."""
 
 import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, BinaryIO
@@ -12,9 +12,11 @@ from ganger.cli.archives import first_line_of
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.exported_logs import check_empty, import_exported
-from ganger.cli.moments import AgeOrMoment, MomentText, moment_of
-from ganger.cli.options import STANDARD
+from ganger.cli.moments import MomentText, moment_of
+from ganger.cli.options import STANDARD, server_option
 from ganger.cli.settings import Settings, pass_settings
+from ganger.cli.stop_signals import unwinding
+from ganger.cli.targets import AskedPeriod
 from ganger.cli.whole_files import whole_or_not_at_all
 from ganger.store.chain import Head
 
@@ -76,6 +78,7 @@ def verify(settings: Settings) -> int:
     metavar="KEYFILE",
     help="Redact with the pseudonyms in KEYFILE and add new ones to it.",
 )
+@server_option
 @pass_settings
 def export(
     settings: Settings,
@@ -84,24 +87,25 @@ def export(
     until: str | None,
     redact: bool,
     redact_key: Path | None,
+    server: str | None,
 ) -> None:
     """Write the log to FILE, or to standard output.
 
-    A MOMENT is a position (120), an RFC 3339 time or an age (-2h). An export with --since begins with
+    A MOMENT is a position (120), an RFC 3339 time or an age (2h). An export with --since begins with
     the state of the cluster at that time. KEYFILE tells which pseudonym stands for which name:
-    keep it secret.
+    keep it secret. With --server, you must be allowed to read all namespaces.
     """
-    if since is not None or until is not None or redact or redact_key:
-        from ganger.cli.open_cluster import open_for_reading
+    codebook = None if not redact and redact_key is None else _codebook(redact_key)
+    with unwinding():
+        if server is not None:
+            written = _export_of_server(server, settings.cluster, file, AskedPeriod(since, until), codebook)
+        elif since is None and until is None and codebook is None:
+            written = _export_all(settings, file)
+        else:
+            from ganger.cli.open_cluster import open_for_reading
 
-        with open_for_reading(settings) as cluster:
-            codebook = None if not redact and redact_key is None else _codebook(redact_key)
-            begin, end = _window(cluster, since, until)
-            with _writing(file) as out, progress("exporting") as bar:
-                last = cluster.state.position
-                written = _export_window(cluster, out, begin, end, codebook, lambda done: bar(done, last))
-    else:
-        written = _export_all(settings, file)
+            with open_for_reading(settings) as cluster:
+                written = _export_window(cluster, file, *_window(cluster, since, until), codebook)
     if file not in (None, STANDARD):
         note(f"{file}: {_line(written)}")
 
@@ -136,7 +140,7 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
 
 
 @command.command()
-@click.option("--before", type=AgeOrMoment(), required=True, help="An age (30d), a time or a position.")
+@click.option("--before", type=MomentText(), required=True, help="An age (30d), a time or a position.")
 @click.option("--dry-run", is_flag=True, help="Only print what would be removed.")
 @pass_settings
 def prune(settings: Settings, before: str, dry_run: bool) -> None:
@@ -225,24 +229,20 @@ def _export_all(settings: Settings, file: Path | None) -> Head:
 
 def _window(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
     """The position after which to begin, and the last position; 0 and None: no limit. Batches stay whole."""
-    from ganger.replay.exporting.log_window import end_of_batch, start_of_batch
+    from ganger.replay.exporting.log_window import whole_batches
 
     since_when = moment_of(cluster, since, "--since", may_precede=True)
     until_when = moment_of(cluster, until, "--until")
-    begin = 0 if since_when is None else start_of_batch(cluster.log, since_when.position)
-    end = None if until_when is None else end_of_batch(cluster.log, until_when.position)
+    begin, end = whole_batches(
+        cluster.log, since_when and since_when.position, until_when and until_when.position
+    )
     if end is not None and end < begin:
         raise CannotDo(f"--until {until} is position {end}, which is before --since {since}")
     return begin, end
 
 
 def _export_window(
-    cluster: "Cluster",
-    out: BinaryIO,
-    begin: int,
-    end: int | None,
-    codebook: "Codebook | None",
-    show: Callable[[int], None],
+    cluster: "Cluster", file: Path | None, begin: int, end: int | None, codebook: "Codebook | None"
 ) -> Head:
     """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
     from tempfile import TemporaryFile
@@ -251,23 +251,59 @@ def _export_window(
     from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
+    with _writing(file) as out, progress("exporting") as bar:
+
+        def show(done: int) -> None:
+            bar(done, cluster.state.position)
+
+        if codebook is None:
+            beginning = beginning_at(cluster, begin)
+            return export_log(cluster.log, out, beginning=beginning, until=end, progress=show)
+        carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
+        with cluster.log.frozen() as log:
+            head, codes = redact_log(
+                log,
+                out,
+                codes=codebook.codes,
+                spool=TemporaryFile,
+                after=begin,
+                carried=carried,
+                until=end,
+                progress=show,
+            )
+        codebook.keep(codes)
+        return head
+
+
+def _export_of_server(
+    url: str, name: str, file: Path | None, period: AskedPeriod, codebook: "Codebook | None"
+) -> Head:
+    """Pseudonyms are made on this machine, so that the key file stays here.
+
+    Redacting reads the log from its beginning, several times. So that log goes into a temporary store first.
+    """
+    from tempfile import TemporaryDirectory
+
+    from ganger.cli.open_cluster import open_for_reading, opened
+    from ganger.cli.source.client import Client
+    from ganger.cli.source.remote_export import download, lines_from, positions_of
+    from ganger.store.files.importing import import_log
+
+    client = Client(url, name)
     if codebook is None:
-        beginning = beginning_at(cluster, begin)
-        return export_log(cluster.log, out, beginning=beginning, until=end, progress=show)
-    carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
-    with cluster.log.frozen() as log:
-        head, codes = redact_log(
-            log,
-            out,
-            codes=codebook.codes,
-            spool=TemporaryFile,
-            after=begin,
-            carried=carried,
-            until=end,
-            progress=show,
-        )
-    codebook.keep(codes)
-    return head
+        with _writing(file) as out:
+            return download(client, period, out)
+    begin, end = (0, None) if period == AskedPeriod() else positions_of(client, period)
+    with TemporaryDirectory(prefix="ganger-") as folder:
+        copy = Settings(str(Path(folder) / "export.db"), name)
+        with (
+            opened(copy, create=True, durable=False) as store,
+            lines_from(client, AskedPeriod(until=None if end is None else str(end))) as lines,
+            progress("downloading") as bar,
+        ):
+            import_log(store, name, lines, progress=bar)
+        with open_for_reading(copy) as cluster:
+            return _export_window(cluster, file, begin, end, codebook)
 
 
 def _codebook(path: Path | None) -> "Codebook":

@@ -13,7 +13,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import note, print_json, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.moments import AgeOrMoment, moment_of
+from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.plan_options import Factor, NodeText
 from ganger.cli.policies import config_in_file, config_of_policy
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
@@ -69,9 +69,9 @@ class _GoalText(click.ParamType):
     "--goal", type=_GoalText(), help="Search the nodes that keep a wait within a time: p95=1h, mean or max."
 )
 @click.option(
-    "--since", type=AgeOrMoment(), help="Take the store's jobs from this position, time or age (30d)."
+    "--since", type=MomentText(), help="Take the store's jobs from this position, time or age (30d)."
 )
-@click.option("--until", type=AgeOrMoment(), help="Take the store's jobs up to this position, time or age.")
+@click.option("--until", type=MomentText(), help="Take the store's jobs up to this position, time or age.")
 @click.option(
     "--speedup",
     type=Factor(),

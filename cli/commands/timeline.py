@@ -19,13 +19,16 @@ from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS
 @click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
 @options.namespace_option
 @click.option(
+    "--since",
     "--from",
     "since",
     type=options.MomentOrFile(),
     multiple=True,
-    help="Start at this position, time or age (-2h); default: a day before the end. Can be a file, as -f.",
+    help="Start at this position, time or age (2h); default: a day before the end. Can be a file, as -f.",
 )
-@click.option("--to", "until", type=MomentText(), help="End at this position, time or age; default: now.")
+@click.option(
+    "--until", "--to", "until", type=MomentText(), help="End at this position, time or age; default: now."
+)
 @click.option(
     "--points",
     type=click.IntRange(LEAST_POINTS, MOST_POINTS),
@@ -68,7 +71,7 @@ def _split(
     files = tuple(each for each in since if isinstance(each, Path))
     moments = [each for each in since if isinstance(each, str)]
     if len(moments) > 1:
-        raise click.UsageError("give one point in time with --from", click.get_current_context())
+        raise click.UsageError("give one point in time with --since or --from", click.get_current_context())
     if files:
         observed = settings.observed or ObservedCluster()
         if server is not None or observed.context is not None or observed.kubeconfig is not None:
@@ -101,8 +104,8 @@ def _timeline(
     from ganger.queries.past.timeline import timeline
 
     with open_for_reading(settings) as cluster:
-        first = moment_of(cluster, since, "--from", may_precede=True)
-        last = moment_of(cluster, until, "--to")
+        first = moment_of(cluster, since, "--since/--from", may_precede=True)
+        last = moment_of(cluster, until, "--until/--to")
         only = options.is_given("namespace")
         found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
         return timeline(cluster, first, last, points=points, about=found)

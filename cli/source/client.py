@@ -6,7 +6,7 @@ import re
 import ssl
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, contextmanager
 from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import quote, urlencode
@@ -27,7 +27,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.live.api_server.proxies import proxy_for
-from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of
+from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
 from ganger.live.http_client.urls import parse_url
 from ganger.queries.overview_items import UnstartedJobs
 from ganger.queries.past.history import Entry, entries
@@ -66,7 +66,7 @@ class Client:
             check_cluster_name(cluster)
             path += f"/clusters/{quote(cluster, safe='')}"
         server = server._replace(path=path)
-        self._who = f"the server {shown(server.geturl())}"
+        self.who = f"the server {shown(server.geturl())}"
         self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=trusted_authority)
         self._token = token_headers(server)
         self.warnings: list[str] = []
@@ -94,22 +94,36 @@ class Client:
         Raises FromServer for a refusal, CannotDo if there is no valid answer.
         """
         body = None if document is None else msgspec.json.encode(document)
-        answer = self._answer(method, path, query, body, accept)
+        with self._answer(method, path, query, body, accept) as response, self._connection_errors():
+            answer = body_of(response)
         try:
             return msgspec.json.decode(answer, type=kind)
         except msgspec.DecodeError as error:
-            raise CannotDo(f"{self._who} gave an unknown answer to {path}: {error}") from error
+            raise CannotDo(f"{self.who} gave an unknown answer to {path}: {error}") from error
 
-    def _answer(self, method: str, path: str, query: Query, body: bytes | None, accept: str) -> bytes:
+    @contextmanager
+    def _answer(
+        self, method: str, path: str, query: Query, body: bytes | None, accept: str
+    ) -> Iterator[BaseHTTPResponse]:
+        """A successful answer, whose body has not been read.
+
+        Each request has a new connection: a write cannot be repeated if an idle one was closed meanwhile.
+        """
         given = {name: value for name, value in query.items() if value is not None}
         target = path + (f"?{urlencode(given, doseq=True)}" if given else "")
         headers = [("Accept", accept), *self._token, *([("Content-Type", _JSON)] if body else [])]
         patience_s = PATIENCE_S
         while True:
-            response, content = self._exchange(method, target, headers, body)
-            if response.status < HTTPStatus.MULTIPLE_CHOICES:
-                self.warnings += _warnings(response.headers.getlist("Warning"))
-                return content
+            with closing(self._transport):
+                with self._connection_errors():
+                    response = self._transport.request(method, target, headers, body, patience_s=TIMEOUT_S)
+                if response.status < HTTPStatus.MULTIPLE_CHOICES:
+                    self.warnings += _warnings(response.headers.getlist("Warning"))
+                    with response:
+                        yield response
+                    return
+                with self._connection_errors():
+                    content = body_of(response)
             wait = response.headers.get("Retry-After", "")
             if (
                 response.status != HTTPStatus.TOO_MANY_REQUESTS
@@ -120,18 +134,14 @@ class Client:
             time.sleep(int(wait))
             patience_s -= max(int(wait), 1)
 
-    def _exchange(
-        self, method: str, target: str, headers: list[tuple[str, str]], body: bytes | None
-    ) -> tuple[BaseHTTPResponse, bytes]:
-        """One request on a new connection: a write cannot be repeated if an idle one was closed meanwhile."""
+    @contextmanager
+    def _connection_errors(self) -> Iterator[None]:
         try:
-            with closing(self._transport):
-                response = self._transport.request(method, target, headers, body, patience_s=TIMEOUT_S)
-                return response, body_of(response)
+            yield
         except NoWay as error:
-            raise CannotDo(f"{self._who} {error}") from error
+            raise CannotDo(f"{self.who} {error}") from error
         except NoAnswer as error:
-            raise CannotDo(f"{self._who} {_problem(error.cause)}") from error
+            raise CannotDo(f"{self.who} {_problem(error.cause)}") from error
 
     def why(
         self,
@@ -176,6 +186,17 @@ class Client:
         """The cluster over time, and what happened to an object (`Pod/default/a`). Raises FromServer."""
         query = {"from": since, "to": until, "points": str(points), "object": about}
         return self.read(f"{_OWN}/timeline", Timeline, **query)
+
+    @contextmanager
+    def export(self, since: str | None, until: str | None) -> Iterator[Iterator[bytes]]:
+        """The pieces of the exported log. Raises as `request`; taking a piece raises NoAnswer."""
+        query = {"since": since, "until": until}
+        with self._answer("GET", f"{_OWN}/export", query, None, "application/x-ndjson") as response:
+            yield pieces_of(response)
+
+    def last_position(self) -> int:
+        """The position of the newest event. Raises FromServer."""
+        return self.read(f"{_OWN}/log/head", _Head).position
 
     def whatif(self, question: Mapping[str, Any]) -> WhatIf:
         """The effects of changes. Raises FromServer, CannotDo."""
@@ -292,6 +313,12 @@ class _Item(msgspec.Struct):
 
     event: msgspec.Raw
     hash: str
+
+
+class _Head(msgspec.Struct):
+    """The newest event of a log."""
+
+    position: int
 
 
 class _EventPage(msgspec.Struct):

@@ -57,7 +57,7 @@ kind: ClusterRole
 metadata:
   name: ganger-simulator
 rules:
-  - nonResourceURLs: [/ganger/v1/disagreements, /ganger/v1/state]
+  - nonResourceURLs: [/ganger/v1/disagreements, /ganger/v1/export, /ganger/v1/state]
     verbs: [get]
   - nonResourceURLs: [/ganger/v1/replay]
     verbs: [post]

@@ -1,4 +1,4 @@
-"""Moments in the log: a position, an RFC 3339 time, or an age such as `-2h`."""
+"""Moments in the log: a position, an RFC 3339 time, or an age such as `2h`."""
 
 import re
 from datetime import UTC, datetime
@@ -11,7 +11,7 @@ from ganger.queries.times.written_times import AGE, UNIT_S, local_time
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
-FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (-2h)"
+FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (2h)"
 
 _LONGEST_D = 36_500
 

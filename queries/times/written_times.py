@@ -21,8 +21,8 @@ _AGO = re.compile(
 )
 
 UNIT_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
-AGE: Final = re.compile(f"-(?:{part_pattern(WITH_DAYS)})+")
-"""An age as stores and servers take it: `-2h`."""
+AGE: Final = re.compile(f"-?(?:{part_pattern(WITH_DAYS)})+")
+"""An age: `2h`, or `-2h`."""
 
 
 def local_time(

@@ -59,6 +59,12 @@ def start_of(state: State, chain_hash: bytes) -> Start:
     return Start(Head(state.position, chain_hash, state.at), line)
 
 
+def whole_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
+    """The position after which a window begins, and its last position; 0 and None: no limit."""
+    begin = 0 if since is None else start_of_batch(log, since)
+    return begin, None if until is None else end_of_batch(log, until)
+
+
 def start_of_batch(log: EventLog, position: int) -> int:
     """The last position up to `position` at which a batch ends."""
     following = log.get(position + 1)

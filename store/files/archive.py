@@ -99,6 +99,19 @@ def export_log(
     Raises StoreError if `until` is after the head or before the beginning, and CorruptLog where the chain is
     broken.
     """
+    last, lines = exported_lines(log, beginning=beginning, until=until, progress=progress)
+    out.writelines(lines)
+    return last
+
+
+def exported_lines(
+    log: EventLog,
+    *,
+    beginning: Beginning | None = None,
+    until: int | None = None,
+    progress: Progress | None = None,
+) -> tuple[Head, Iterator[bytes]]:
+    """What `export_log` returns, and the lines that it writes. The events are read as the lines are taken."""
     start = log.beginning() if beginning is None else beginning
     first = EMPTY_HEAD if start is None else start.head
     last = log.head() if until is None else _head_at(log, until, first)
@@ -106,15 +119,18 @@ def export_log(
         raise StoreError(
             f"cannot export positions {first.position + 1} to {last.position}: the first is after the last"
         )
-    out.write(header_line(log.stream, start, last))
-    out.writelines(start_rows(start))
-    checker = ChainChecker(first)
-    for event in log.read(first.position, last.position):
-        checker.check(event)
-        out.write(event_row(event.hash, event.line))
-        if progress is not None and event.position % CHUNK == 0:
-            progress(event.position)
-    return last
+
+    def lines() -> Iterator[bytes]:
+        yield header_line(log.stream, start, last)
+        yield from start_rows(start)
+        checker = ChainChecker(first)
+        for event in log.read(first.position, last.position):
+            checker.check(event)
+            yield event_row(event.hash, event.line)
+            if progress is not None and event.position % CHUNK == 0:
+                progress(event.position)
+
+    return last, lines()
 
 
 def header_line(stream: str, start: Beginning | None, last: Head, *, redacted: bool = False) -> bytes:

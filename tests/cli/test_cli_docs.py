@@ -53,7 +53,8 @@ def documented_options(name: str) -> set[str]:
 
 @pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
 def test_every_option_is_documented_and_no_other(name: str, command: click.Command) -> None:
-    assert documented_options(name) == long_options(command)
+    shared = long_options(ganger) - {"--version"}
+    assert documented_options(name) - shared == long_options(command) - shared
 
 
 def test_shared_options_name_only_commands() -> None:

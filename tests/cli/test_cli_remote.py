@@ -1,47 +1,17 @@
 """--server: the same answers from a running server as from the store."""
 
 import re
-import threading
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 import pytest
-import uvicorn
 import yaml
 
-from ganger.api.clusters import Clusters
 from support.commands.cli_world import Ganger, MemoryCluster, write_book
 from support.objects.build import group, node, pod
 from support.objects.claim_kinds import example
-from support.running.api_world import application
-
-
-@contextmanager
-def serving(book: MemoryCluster, name: str = "remote") -> Iterator[str]:
-    """The URL of a server without a worker on the store of `book`, at the time of `book`."""
-    with (
-        closing(Clusters(book.store, "default", clock=lambda: book.clock, work=False)) as clusters,
-        listening(application(clusters, name)) as url,
-    ):
-        yield url
-
-
-@contextmanager
-def listening(app: Any) -> Iterator[str]:
-    """The URL of a server that runs `app`."""
-    config = uvicorn.Config(app, port=0, lifespan="off", log_level="critical", ws="none")
-    with closing(config.bind_socket()) as socket:
-        socket.listen()
-        running = uvicorn.Server(config)
-        thread = threading.Thread(target=running.run, kwargs={"sockets": [socket]})
-        thread.start()
-        try:
-            yield f"http://127.0.0.1:{socket.getsockname()[1]}"
-        finally:
-            running.should_exit = True
-            thread.join()
+from support.running.threaded_server import listening, serving
 
 
 @pytest.fixture

@@ -183,6 +183,7 @@ class TimeSlider extends HTMLElement {
     this.#pointers.clear();
     if (this.#window) {
       const url = new URL(location.pathname + location.search, location.href);
+      for (const name of ["since", "until"]) url.searchParams.delete(name);
       url.searchParams.set("from", this.#timeAt(this.#window[0]).toISOString());
       url.searchParams.set("to", this.#timeAt(this.#window[1]).toISOString());
       this.#load(url);

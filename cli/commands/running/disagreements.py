@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @click.command()
 @click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
 @options.namespace_option
-@click.option("--since", type=MomentText(), help="Start at this position, time or age (-2h).")
+@click.option("--since", type=MomentText(), help="Start at this position, time or age (2h).")
 @click.option("--until", type=MomentText(), help="End at this position, time or age.")
 @click.option(
     "--limit",

@@ -2,7 +2,6 @@
 
 import os
 from contextlib import closing
-from dataclasses import replace
 from importlib.util import find_spec
 from pathlib import Path
 from threading import Thread
@@ -21,12 +20,11 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.option("--store", metavar="URL", help="Ask this store. The same as `ganger --store URL mcp`.")
 @options.server_option
 @options.namespace_option
 @options.observed_options("-f")
 @pass_settings
-def command(settings: Settings, store: str | None, server: str | None, namespace: str) -> None:
+def command(settings: Settings, server: str | None, namespace: str) -> None:
     """Answer the questions of an agent, as an MCP server on standard input and output.
 
     Its tools are why, pending, history, quota and whatif. They ask the one store, server, file or running
@@ -36,10 +34,6 @@ def command(settings: Settings, store: str | None, server: str | None, namespace
         raise CannotDo(
             "this needs the extra `mcp`. In your clone of ganger, run: pipx install --force '.[mcp]'"
         )
-    if store is not None:
-        if any(map(options.is_given, ("server", "sources", "context", "kubeconfig"))):
-            raise click.UsageError("give only one of --store, --server, --context and -f")
-        settings = replace(settings, store=store, observed=None)
     if settings.observed is not None and any(map(_is_standard_input, settings.observed.files)):
         raise click.UsageError("standard input is for the client: give -f a file")
     from ganger.cli.agents.source import ServedSource

@@ -1,17 +1,15 @@
 """`ganger ui`."""
 
 import logging
-import signal
 import time
 import webbrowser
-from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing, contextmanager
+from collections.abc import Callable
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
-from types import FrameType
 from typing import TYPE_CHECKING
 
 import click
@@ -19,8 +17,9 @@ import click
 from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
 from ganger.cli.console import note, notes_from
+from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, pass_settings
-from ganger.cli.stop_signals import Ending
+from ganger.cli.stop_signals import Ending, unwinding
 
 if TYPE_CHECKING:
     from ganger.live.recording.recorder import Recorder
@@ -39,26 +38,29 @@ if TYPE_CHECKING:
 @click.option("--no-browser", is_flag=True, help="Only print the address.")
 @pass_settings
 def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_browser: bool) -> None:
-    """Open the web page of a saved or running cluster.
+    """Open the web page of a store, or of a saved or running cluster.
 
     It only reads, listens on loopback, and runs until it is interrupted. It leaves no file behind.
     If you may not read all namespaces, it shows the namespace of the context.
     """
-    if (observed := settings.observed) is None:
-        raise click.UsageError("give -f FILE or --context NAME; `ganger serve` has the page of a store")
-    if observed.files and namespaces:
-        raise click.UsageError("-n is for a running cluster, not for a file")
+    observed = settings.observed
+    if namespaces and (observed is None or observed.files):
+        raise click.UsageError("-n is for a running cluster, not for a file or a store")
+    if observed is None:
+        _check_store(settings)
     from ganger.api.listening import url_of
     from ganger.api.server import open_endpoint, serve, serve_saved
     from ganger.cli.observing import open_observed
     from ganger.cli.recording import recording, serve_until
 
     logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
-    with _unwinding(), ExitStack() as opened:
+    with unwinding(), ExitStack() as opened:
         serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
         endpoint = opened.enter_context(open_endpoint(serving, DEFAULT_CLUSTER))
         run: Callable[[], object]
-        if observed.files or (followed := _followed(observed, namespaces, opened)) is None:
+        if observed is None:
+            recorder, run = None, partial(serve, settings.store, settings.cluster, endpoint, worker=False)
+        elif observed.files or (followed := _followed(observed, namespaces, opened)) is None:
             recorder, once = None, replace(observed, namespace=next(iter(namespaces), None))
             run = partial(serve_saved, opened.enter_context(open_observed(once)), endpoint)
             if not observed.files:
@@ -80,6 +82,18 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         if not no_browser:
             Thread(target=_browse, args=(url,), daemon=True).start()  # some browsers return only at their end
         serve_until(ending, run)
+
+
+def _check_store(settings: Settings) -> None:
+    """Raise an error before an address is printed, unless the store exists and has the cluster."""
+    from ganger.cli.open_cluster import open_log
+    from ganger.store.errors import StoreMissing
+
+    try:
+        with open_log(settings):
+            return
+    except StoreMissing as error:
+        raise CannotDo(f"{error}; for another source, give -f FILE or --context NAME") from error
 
 
 def _followed(
@@ -114,21 +128,3 @@ def _followed(
 def _browse(url: str) -> None:
     if not webbrowser.open(url):
         note(f"no browser was found: open {url}")
-
-
-@contextmanager
-def _unwinding() -> Iterator[None]:
-    """SIGTERM and a closed terminal end the context as Ctrl-C does, so that temporary folders are removed."""
-
-    def interrupt(number: int, frame: FrameType | None) -> None:
-        raise KeyboardInterrupt
-
-    before = {each: signal.getsignal(each) for each in (signal.SIGTERM, signal.SIGHUP)}
-    signal.signal(signal.SIGTERM, interrupt)
-    if before[signal.SIGHUP] != signal.SIG_IGN:  # as under nohup
-        signal.signal(signal.SIGHUP, lambda *_: signal.raise_signal(signal.SIGTERM))
-    try:
-        yield
-    finally:
-        for each, handler in before.items():
-            signal.signal(each, handler)

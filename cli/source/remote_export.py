@@ -1,0 +1,83 @@
+"""Reads the exported log of a server, and checks its hashes while it arrives."""
+
+import io
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, BinaryIO
+
+from ganger.cli.console import progress
+from ganger.cli.errors import CannotDo, FromServer
+from ganger.cli.source.client import Client
+from ganger.cli.targets import AskedPeriod
+from ganger.live.http_client.transport import NoAnswer
+from ganger.store.chain import EMPTY_HEAD, Head
+from ganger.store.errors import BadArchive
+from ganger.store.files.archive import CHUNK, parse_header, read_archive
+from ganger.store.files.compression import read_lines
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+
+def download(client: Client, period: AskedPeriod, out: BinaryIO) -> Head:
+    """Write the file for `period` to `out`, and return its head. Raises as `lines_from`."""
+    with lines_from(client, period) as lines, progress("exporting") as bar:
+        archive = read_archive(_copied(lines, out))
+        head = EMPTY_HEAD if archive.start is None else archive.start.head
+        for event in archive.events:
+            head = Head(event.position, event.hash, event.at)
+            if event.position % CHUNK == 0:
+                bar(event.position, archive.header.last_position)
+    return head
+
+
+def positions_of(client: Client, period: AskedPeriod) -> tuple[int, int]:
+    """The position after which `period` begins, and its last position, by the clock of the server."""
+    with lines_from(client, period) as lines:
+        header = parse_header(next(lines, b""))
+    return header.first_position - 1, header.last_position
+
+
+@contextmanager
+def lines_from(client: Client, period: AskedPeriod) -> Iterator[Iterator[bytes]]:
+    """The lines of the file for `period`. Raises FromServer and CannotDo, also for a BadArchive."""
+    try:
+        with client.export(period.since, period.until) as pieces:
+            yield read_lines(io.BufferedReader(_Joined(pieces)))
+    except NoAnswer as error:
+        problem = f"the connection to {client.who} was cut; try again, or see the server's log"
+        raise CannotDo(f"the export is not complete: {problem}") from error
+    except BadArchive as error:
+        raise CannotDo(f"the export is not complete: in the answer of {client.who}, {error}") from error
+    except FromServer as error:
+        if error.reason == "Forbidden":
+            rule = "an export is only for readers of all namespaces who may get /ganger/v1/export"
+            raise FromServer(error.reason, f"{error.message}; {rule}") from error
+        if error.reason == "NotFound" and client.last_position():  # the cluster exists, so the route does not
+            way = "upgrade it, or run `ganger log export` with its --store"
+            raise CannotDo(f"{client.who} is too old to export its log: {way}") from error
+        raise
+
+
+def _copied(lines: Iterable[bytes], out: BinaryIO) -> Iterator[bytes]:
+    """`lines`. Each is written to `out` once its reader has accepted it and asks for the next line."""
+    for line in lines:
+        yield line
+        out.write(line)
+
+
+class _Joined(io.RawIOBase):
+    """Pieces of bytes as a file."""
+
+    def __init__(self, pieces: Iterator[bytes]) -> None:
+        self._pieces = pieces
+        self._piece = io.BytesIO()
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: "WriteableBuffer", /) -> int:
+        if count := self._piece.readinto(buffer):
+            return count
+        self._piece = io.BytesIO(next(self._pieces, b""))
+        return self._piece.readinto(buffer)

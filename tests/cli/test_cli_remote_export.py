@@ -1,0 +1,145 @@
+"""`ganger log export --server` writes the file that the server's store would give, or no file."""
+
+import json
+import signal
+import socket
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from ganger.api.auth.access import AccessPolicy
+from ganger.api.auth.token_file import TokenFile
+from ganger.api.clusters import Clusters
+from ganger.domain.kube.times import SECOND
+from support.commands.cli_world import Ganger, MemoryCluster
+from support.commands.forking import Forked
+from support.commands.serving import GANGER, TIMEOUT_S
+from support.objects.build import pod
+from support.running.api_world import application
+from support.running.threaded_server import listening, serving
+from support.running.tokens import token_of, write_tokens
+from support.stores.growing import wait_for
+
+
+@contextmanager
+def application_of(book: MemoryCluster) -> Iterator[ASGIApp]:
+    with closing(Clusters(book.store, "default", clock=lambda: book.clock, work=False)) as clusters:
+        yield application(clusters, "remote")
+
+
+def files_in(folder: Path) -> set[str]:
+    return {each.name for each in folder.iterdir() if not each.name.startswith("ganger.db")}
+
+
+@pytest.mark.parametrize("is_pruned", [False, True])
+@pytest.mark.parametrize("window", ["", "--since 12", "--until 12", "--from 7 --to 14", "--since 9000d"])
+def test_the_file_is_that_of_the_store(
+    ganger: Ganger, book: MemoryCluster, window: str, is_pruned: bool
+) -> None:
+    if is_pruned:
+        assert "the log continues 5 " in ganger.out("log", "prune", "--before", "7")
+    local = ganger("log", "export", "file.zst", *window.split())
+    expected = Path("file.zst").read_bytes()
+    Path("file.zst").unlink()
+    with serving(book) as url:
+        assert ganger("log", "export", "file.zst", "--server", url, *window.split()) == local
+        printed = ganger.out("log", "export", "--server", url, *window.split())
+    assert Path("file.zst").read_bytes() == expected
+    assert printed == ganger.out("log", "export", *window.split())
+    assert ganger("replay", "file.zst").code == 0
+
+
+@pytest.mark.parametrize("window", ["", "--since 12", "--since 7 --until 14"])
+def test_a_redacted_file_is_that_of_the_store(ganger: Ganger, book: MemoryCluster, window: str) -> None:
+    words = "log", "export", "--redact-key", "key.json", *window.split()
+    with serving(book) as url:
+        remote = ganger.out(*words, "--server", url)
+    assert "trainer" not in remote
+    assert "trainer" in Path("key.json").read_text()
+    assert remote == ganger.out(*words)
+
+
+@pytest.mark.parametrize("more", [[], ["--redact"]])
+def test_an_age_counts_from_the_time_of_the_server(
+    ganger: Ganger, book: MemoryCluster, more: list[str]
+) -> None:
+    before = int(book.position)
+    book.clock.advance_to(book.clock.now() + 3 * 3600 * SECOND)
+    book.apply(pod("late"))
+    with serving(book) as url:
+        header = ganger.out("log", "export", "--server", url, "--since", "2h", *more).partition("\n")[0]
+    assert json.loads(header)["firstPosition"] == before + 1
+
+
+def test_only_a_reader_of_all_namespaces_gets_the_log(
+    ganger: Ganger, book: MemoryCluster, folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    tokens = write_tokens(folder, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
+    with application_of(book) as app, listening(app) as url:
+        app.state.policy = AccessPolicy(TokenFile(tokens, "default"))
+        monkeypatch.setenv("GANGER_TOKEN", token_of("ada"))
+        refusal = ganger.error("log", "export", "log.jsonl", "--server", url)
+        assert 'User "ada" cannot list resource "pods"' in refusal
+        assert "only for readers of all namespaces" in refusal
+        assert files_in(folder) == {"tokens.yaml"}
+        monkeypatch.setenv("GANGER_TOKEN", token_of("root"))
+        assert ganger.out("log", "export", "--server", url) == ganger.out("log", "export")
+
+
+@pytest.mark.parametrize("more", [[], ["--redact"]])
+@pytest.mark.parametrize("fault", ["cut", "ended early", "changed"])
+def test_a_faulty_answer_leaves_the_earlier_file(
+    ganger: Ganger, book: MemoryCluster, folder: Path, fault: str, more: list[str]
+) -> None:
+    log = ganger.out("log", "export").encode()
+    body = log.replace(b"big-0", b"big-9") if fault == "changed" else b"".join(log.splitlines(True)[:-1])
+
+    async def answer(scope: Scope, receive: Receive, send: Send) -> None:
+        await send({"type": "http.response.start", "status": 200})
+        await send({"type": "http.response.body", "body": body, "more_body": fault == "cut"})
+
+    Path("log.zst").write_text("earlier")
+    with listening(answer) as url:
+        assert "the export is not complete" in ganger.error(
+            "log", "export", "log.zst", "--server", url, *more
+        )
+    assert files_in(folder) == {"log.zst"}
+    assert Path("log.zst").read_text() == "earlier"
+
+
+@pytest.mark.parametrize("more", [[], ["--redact"]])
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_leaves_no_file(
+    ganger: Ganger, book: MemoryCluster, folder: Path, number: int, more: list[str]
+) -> None:
+    log = ganger.out("log", "export").encode()
+    (own := folder / "own").mkdir()
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        listener.settimeout(TIMEOUT_S)
+        words = "log", "export", "log.jsonl", f"--server=http://127.0.0.1:{listener.getsockname()[1]}", *more
+        with (
+            Forked([GANGER, *words], cwd=own, env={"TMPDIR": str(own)}, stderr=subprocess.PIPE) as process,
+            listener.accept()[0] as connection,
+        ):
+            connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (len(log), log[:-9]))
+            wait_for(lambda: any(own.iterdir()) and process.is_asleep())
+            process.send_signal(number)
+            assert process.wait(TIMEOUT_S) == 130
+    assert list(own.iterdir()) == []
+
+
+def test_an_older_server_is_named_as_such(ganger: Ganger, book: MemoryCluster, folder: Path) -> None:
+    with application_of(book) as app:
+
+        async def older(scope: Scope, receive: Receive, send: Send) -> None:
+            await app({**scope, "path": scope["path"].replace("/export", "/unknown")}, receive, send)
+
+        with listening(older) as url:
+            assert "is too old to export" in ganger.error("log", "export", "log.jsonl", "--server", url)
+            unknown = ganger.error("--cluster", "lab", "log", "export", "log.jsonl", "--server", url)
+    assert 'clusters "lab" not found' in unknown
+    assert files_in(folder) == set()

@@ -1,0 +1,120 @@
+"""`--store` and `--cluster` mean the same before and after a command."""
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+import pytest
+
+from ganger.cli import main
+from ganger.cli.settings import Settings
+from support.commands.cli_world import Ganger, MemoryCluster
+from support.commands.ui_process import client_of, running, stop
+from support.objects.build import pod
+from support.running.api_world import PODS
+
+WITHOUT_STORE = {"dump", "dump-command", "test", "version", "completion"}
+NEEDED = {
+    **dict.fromkeys(("history", "describe", "get", "simulate", "log import", "db backup", "db restore"), "x"),
+    "diff": "--since 1",
+    "log prune": "--before 1",
+    "config set": "-f x",
+    "apply": "-f x",
+}
+
+
+def original(name: str) -> click.Command:
+    module = main._FOLDERS.get(name, "") + name.replace("-", "_")
+    return main.import_module(f"ganger.cli.commands.{module}").command
+
+
+def commands() -> Iterator[tuple[str, click.Command]]:
+    for name in main.COMMANDS:
+        if name not in WITHOUT_STORE:
+            command = original(name)
+            subcommands = getattr(command, "commands", {})
+            yield from [(f"{name} {sub}", each) for sub, each in subcommands.items()] or [(name, command)]
+
+
+@pytest.mark.parametrize("program", ["ganger", main.KUBECTL_PLUGIN])
+@pytest.mark.parametrize(("name", "command"), [pytest.param(*each, id=each[0]) for each in commands()])
+def test_every_command_gets_the_same_settings(
+    folder: Path, monkeypatch: pytest.MonkeyPatch, name: str, command: click.Command, program: str
+) -> None:
+    seen: list[Settings] = []
+    monkeypatch.setattr(command, "callback", lambda **_: seen.append(click.get_current_context().obj))
+    monkeypatch.setenv("GANGER_STORE", "of-variable.db")
+    first, *rest = *name.split(), *NEEDED.get(name, "").split()
+    store, cluster = ["--store", "s.db"], ["--cluster", "lab"]
+    lines = [
+        [*store, *cluster, first, *rest],
+        [*cluster, first, *rest, *store],
+        [*cluster, first, *store, *rest],
+    ]
+    if program == "ganger":
+        lines += [[first, *rest, *store, *cluster], [*store, *cluster, first, *rest, *store, *cluster]]
+    assert [main.run(line, program) for line in lines] == [0] * len(lines)
+    assert seen == [Settings("s.db", "lab")] * len(lines)
+
+
+def test_a_question_has_the_same_answer(ganger: Ganger, book: MemoryCluster) -> None:
+    source = "--store", "s.db", "--cluster", "lab"
+    ganger.out("log", "import", "-", *source, stdin=ganger.out("log", "export"))
+    for words in ("why pg/big --at 14", "config", "log head"):
+        answer = ganger(*words.split(), *source)
+        assert answer.out
+        assert answer == ganger(*source, *words.split())
+    assert "cluster 'default' does not exist" in ganger.error("why", "pg/big", "--store", "s.db")
+
+
+@pytest.mark.parametrize(
+    ("line", "said"),
+    [
+        ("--store a.db why x --store b.db", "--store has two values, 'a.db' and 'b.db': give only one"),
+        ("why x --cluster a --cluster b", "--cluster has two values, 'a' and 'b': give only one"),
+        ("log --store a.db head --store b.db", "--store has two values"),
+        ("why x --cluster=", "--cluster: must not be empty"),
+        ("why x --store a.db --server http://127.0.0.1:1", "give only one of --store, --server"),
+        ("ui --store a.db -f saved.json", "give only one of --store, --server, --context and -f"),
+        ("why x --cluster a --context prod", "give kubectl's flags to `kubectl ganger`"),
+    ],
+)
+def test_contradictions_are_refused(ganger: Ganger, folder: Path, line: str, said: str) -> None:
+    assert said in ganger.error(*line.split())
+    assert list(folder.iterdir()) == []
+
+
+def test_the_error_for_two_stores_has_no_password(ganger: Ganger) -> None:
+    said = ganger.error("--store", "postgresql://ada:secret@db/a", "queue", "--store", "b.db")
+    assert ("two values" in said, "secret" in said) == (True, False)
+
+
+def test_the_plugin_does_not_take_the_cluster_of_kubectl_for_that_of_a_store(
+    folder: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert main.run(["queue", "--store", "s.db", "--cluster", "lab"], main.KUBECTL_PLUGIN) == 2
+    assert "put --cluster before the command" in capsys.readouterr().err
+
+
+def test_ui_shows_a_store_and_changes_nothing(ganger: Ganger, book: MemoryCluster, folder: Path) -> None:
+    source = "--store", str(folder / "s.db"), "--cluster", "lab"
+    ganger.out("log", "import", "-", *source, stdin=ganger.out("log", "export"))
+    before = (folder / "s.db").read_bytes()
+    with running(folder, "--no-browser", *source) as process, client_of(process) as client:
+        page = client.get("/ui").text
+        assert 'title="All clusters">lab</a>' in page
+        assert "/podgroups/big" in page
+        assert client.post(PODS, json=pod("new")).status_code == 403
+        assert client.post("/ganger/v1/whatif", json={"save": "copy"}).status_code == 403
+        assert stop(process) == 0
+    assert (folder / "s.db").read_bytes() == before
+
+
+def test_ui_creates_no_store(ganger: Ganger, folder: Path) -> None:
+    assert "s.db" in ganger.error("ui", "--store", "s.db")
+    assert list(folder.iterdir()) == []
+
+
+def test_ui_refuses_what_a_store_lacks(ganger: Ganger, book: MemoryCluster) -> None:
+    assert "cluster 'lab' does not exist" in ganger.error("ui", "--cluster", "lab")
+    assert "-n is for a running cluster" in ganger.error("ui", "--store", "ganger.db", "-n", "team")
