@@ -33,5 +33,5 @@ def diff(
     cluster = served.cluster
     first = edge(cluster, *under_either_name("since", since, "from", from_))
     if first is None:
-        raise BadRequest("since: Required value")
+        raise BadRequest("since: Required value (its other name is from)")
     return json_reply(compare(cluster, first, edge(cluster, *under_either_name("until", until, "to", to))))

@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 from support.objects.build import node, pod
 from support.running.api_world import BOOK, NODES, PODS, Api
 
-ROUTES = ["diff", "timeline", "report", "export", "disagreements", "nodes/n1/history"]
+ROUTES = ["diff", "timeline", "report", "export", "nodes/n1/history"]
 
 
 @pytest.fixture
@@ -28,6 +28,10 @@ def test_an_age_needs_no_minus(hourly: Api, route: str) -> None:
     answer = hourly.client.get(f"{BOOK}/{route}?since=2.5h&until=30m")
     assert answer.status_code == 200
     assert answer.text == hourly.client.get(f"{BOOK}/{route}?since=-150m&until=-30m").text
+
+
+@pytest.mark.parametrize("route", [*ROUTES, "disagreements"])
+def test_a_bad_time_is_named_with_its_field_and_rule(hourly: Api, route: str) -> None:
     code, _, said = hourly.refused("GET", f"{BOOK}/{route}?since=2h&until=2x")
     assert code == 400
     assert said.startswith('until: Invalid value: "2x": must be a position')
@@ -43,7 +47,7 @@ def test_from_and_to_are_other_names(hourly: Api, route: str) -> None:
 
 
 def test_a_difference_needs_its_beginning(hourly: Api) -> None:
-    assert hourly.refused("GET", f"{BOOK}/diff")[2] == "since: Required value"
+    assert hourly.refused("GET", f"{BOOK}/diff")[2] == "since: Required value (its other name is from)"
 
 
 def test_the_chart_of_a_page_takes_since_and_until(hourly: Api) -> None:

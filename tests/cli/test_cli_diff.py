@@ -42,9 +42,11 @@ def test_nothing_differs(book: MemoryCluster, ganger: Ganger) -> None:
 @pytest.mark.parametrize(
     ("words", "told"),
     [
-        pytest.param([], "missing option '--from'", id="no moment"),
+        pytest.param([], "missing option '--since' / '--from'", id="no moment"),
         pytest.param(
-            ["--from", "x"], "invalid value for '--from': 'x' must be a position", id="no such moment"
+            ["--from", "x"],
+            "invalid value for '--since' / '--from': 'x' must be a position",
+            id="no such moment",
         ),
         pytest.param(["--from", "1", "--to", "99"], "position 99 is in the future", id="the future"),
     ],

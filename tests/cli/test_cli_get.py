@@ -175,7 +175,7 @@ def test_nothing_is_no_error(book: MemoryCluster, ganger: Ganger, words: list[st
         pytest.param(
             ["get", "pods", "--at", "soon"],
             "error: invalid value for '--at': 'soon' must be a position (120), a time (02:00, yesterday "
-            "14:30, 2026-12-17, or RFC 3339) or an age (-2h) (see `ganger get --help`)",
+            "14:30, 2026-12-17, or RFC 3339) or an age (2h) (see `ganger get --help`)",
             id="no moment",
         ),
         pytest.param(

@@ -121,7 +121,7 @@ def test_objects_as_they_were(api: Api) -> None:
                 "BadRequest",
                 (
                     'at: Invalid value: "yesterday": must be a position (120), an RFC 3339 time'
-                    " (2026-01-01T00:00:00Z) or an age (-2h)"
+                    " (2026-01-01T00:00:00Z) or an age (2h)"
                 ),
             ),
             id="moment that is none",
