@@ -33,6 +33,7 @@ SCENARIOS = (
     "clusters",
     "backups",
     "scheduler",
+    "failures",
 )
 MINUTES = 10
 SCHEDULER_ROUNDS = 200
@@ -109,7 +110,7 @@ def _tell(found: dict[str, Figures]) -> int:
     console = Console(width=100)
     console.print(table)
     for name, each in found.items():
-        for line in each.broken:
+        for line in (*each.notes, *each.broken):
             console.print(f"{name}: {line}", markup=False, highlight=False, soft_wrap=True)
     return 1 if any(each.broken for each in found.values()) else 0
 

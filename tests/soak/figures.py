@@ -16,6 +16,7 @@ class Figures:
     latency_s: float = 0.0  # of the slowest answer
     memory_mib: int = 0  # the most that a server had
     broken: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)  # figures that the table has no column for
 
     def check(self, kept: bool, otherwise: str) -> None:
         """Note a promise as broken unless it was `kept`."""

@@ -47,6 +47,7 @@ class Harness:
         seconds: float = 0.0,
         rounds: int | None = None,
     ) -> None:
+        self.seed = seed
         self.random = Random(seed)
         self.figures = Figures()
         self.postgres = postgres

@@ -6,8 +6,13 @@ Its answers to bindings, status patches and deletions are those of Kubernetes 1.
 import copy
 from collections import Counter, deque
 from concurrent.futures import Future
+from typing import NamedTuple
 
+from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.live.scheduling.requests import ServerAnswer, no_answer
+from ganger.worker.clocks import VirtualClock
+from support.objects.build import START
 from support.running.record_writing import seen
 
 
@@ -15,8 +20,16 @@ def refusal(code, message):
     return ServerAnswer(code, {"kind": "Status", "code": code, "message": message})
 
 
+class BindingRequest(NamedTuple):
+    pod: str
+    node: str
+    is_dry: bool
+    is_accepted: bool
+
+
 class UnreliableApiServer:
     def __init__(self):
+        self.clock = VirtualClock(START)
         self.objects = {}
         """By kind and key."""
         self.watch = deque()
@@ -27,11 +40,18 @@ class UnreliableApiServer:
         """Those that wait for `deliver`."""
         self.denied = set()
         """The keys of the Pods whose binding a policy refuses."""
+        self.denied_nodes = set()
+        """The nodes to which a policy refuses bindings and their dry runs."""
+        self.nodes_denied_late = set()
+        """The nodes for which a dry run passes, but the binding is refused."""
+        self.binding_requests = []
+        """The bindings and dry runs that were carried out, in order."""
         self.bindings = Counter()
         """By uid."""
         self.deleted = []
         """The Pods that a request has deleted, as they were then."""
-        self._version = 0
+        self.version = 0
+        """The newest resourceVersion."""
 
     def pods(self):
         return {key: body for (kind, key), body in self.objects.items() if kind == "Pod"}
@@ -48,6 +68,16 @@ class UnreliableApiServer:
 
     def remove(self, kind, key):
         self._tell(self.objects.pop((kind, key)), "DELETED")
+
+    def delete_pod(self, key):
+        """A Pod that is pending or has ended is removed at once. Any other Pod gets its grace period."""
+        pod = self.objects["Pod", key]
+        if "nodeName" not in pod["spec"] or pod.get("status", {}).get("phase") in ("Succeeded", "Failed"):
+            self.remove("Pod", key)
+        elif "deletionTimestamp" not in pod["metadata"]:
+            grace = pod["spec"].get("terminationGracePeriodSeconds", DEFAULT_GRACE_SECONDS)
+            end = rfc3339(self.clock.now() + grace * SECOND)
+            self.edit("Pod", key, "metadata", deletionTimestamp=end, deletionGracePeriodSeconds=grace)
 
     def edit(self, kind, key, part, **fields):
         body = self.objects[kind, key]
@@ -87,9 +117,9 @@ class UnreliableApiServer:
             self.deliver()
 
     def _tell(self, body, change):
-        self._version += 1
+        self.version += 1
         body = copy.deepcopy(body)
-        body["metadata"]["resourceVersion"] = str(self._version)
+        body["metadata"]["resourceVersion"] = str(self.version)
         self.watch.append((seen(body, change), body))
         return body
 
@@ -108,27 +138,30 @@ class UnreliableApiServer:
                 return refusal(code, f"Precondition failed: {field}")
         match request.method, below:
             case "POST", ["binding"]:
-                return self._bind(key, pod, body, is_dry=query == "dryRun=All")
+                is_dry = query == "dryRun=All"
+                answer = self._bind(key, pod, body, is_dry=is_dry)
+                self.binding_requests.append(BindingRequest(key, body["target"]["name"], is_dry, answer.ok))
+                return answer
             case "PATCH", ["status"]:
                 self.put(with_conditions(pod, body["status"]["conditions"]))
             case "DELETE", []:
                 self.deleted.append(pod)
-                if "nodeName" not in pod["spec"]:
-                    self.remove("Pod", key)
-                    return ServerAnswer(200, pod)
-                self.edit("Pod", key, "metadata", deletionTimestamp="2030-01-01T00:00:00Z")
+                self.delete_pod(key)
             case other:
                 assert other == ("GET", [])
-        return ServerAnswer(200, self.objects["Pod", key])
+        return ServerAnswer(200, self.objects.get(("Pod", key), pod))
 
     def _bind(self, key, pod, binding, *, is_dry):
+        target = binding["target"]["name"]
+        if target in self.denied_nodes or (target in self.nodes_denied_late and not is_dry):
+            return refusal(422, "denied by a policy")
         if "deletionTimestamp" in pod["metadata"]:
             return refusal(409, f"pod {key} is being deleted, cannot be assigned to a host")
         if node := pod["spec"].get("nodeName"):
             return refusal(409, f'pod {key} is already assigned to node "{node}"')
         if not is_dry:
             pod = copy.deepcopy(pod)
-            pod["spec"]["nodeName"] = binding["target"]["name"]
+            pod["spec"]["nodeName"] = target
             pod["metadata"].setdefault("annotations", {}).update(binding["metadata"]["annotations"])
             self.bindings[pod["metadata"]["uid"]] += 1
             self.put(with_conditions(pod, [{"type": "PodScheduled", "status": "True"}]))

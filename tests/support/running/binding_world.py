@@ -3,29 +3,31 @@
 from itertools import count
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide
+from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.live.recording.writer import RecordWriter
 from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.binder import Binder
 from ganger.live.scheduling.claims.readiness import ClaimsReady
+from ganger.live.scheduling.disruptions import is_victim
 from ganger.live.scheduling.evictor import Evictor
 from ganger.live.scheduling.reconcile import Reconciling
-from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of
-from support.objects.build import START
 from support.running.record_writing import listed_pod
 
 GROUPS = "scheduling.k8s.io/v1alpha3"
+_MOST_AT_ONE_TIME = 1_000
+"""A scheduler that takes more turns or decisions while no time passes is in an endless loop."""
 
 
 class BindingWorld:
-    """Each Pod needs one cpu. `nodes` says how many each node has."""
+    """Each Pod needs one cpu. `nodes` says how many each node has. `evicts_others` is `--preempt-others`."""
 
-    def __init__(self, log, nodes):
-        self.log, self.nodes = log, nodes
-        self.server, self.clock = UnreliableApiServer(), VirtualClock(START)
+    def __init__(self, log, nodes, *, evicts_others=False):
+        self.log, self.nodes, self._evicts_others = log, nodes, evicts_others
+        self.server = UnreliableApiServer()
+        self.clock = self.server.clock
         self.readiness = {}
         """What the claims of a Pod say, by its key."""
         self.committed = []
@@ -47,7 +49,7 @@ class BindingWorld:
         self._writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
         self._versions, self._told = {}, None
         self._actuators = [Evictor(), Binder(lambda _, pod: self.readiness.get(pod.key, ClaimsReady()))]
-        self.committed += self._writer.write((), {}, self.state.observed.handed_to(("ganger",)))
+        self.commit(self.state.observed.handed_to(("ganger",), evicts_others=self._evicts_others))
 
     def add_pod(self, name, spec=None, **metadata):
         container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": "1"}}}
@@ -84,8 +86,11 @@ class BindingWorld:
             self.committed += self._writer.write([seen for seen, _ in changes], {})
 
     def decide(self):
-        while (decision := decide(self.state, self.clock.now())) is not None:
+        for _ in range(_MOST_AT_ONE_TIME):
+            if (decision := decide(self.state, self.clock.now())) is None:
+                return
             self.committed += self.cluster.commit(decision)
+        raise AssertionError("the scheduler does not stop deciding")
 
     def carry(self):
         """Give each actuator a turn."""
@@ -120,6 +125,29 @@ class BindingWorld:
             self.server.serve_all()
             self.wait(seconds)
             self.turn()
+
+    def settle(self):
+        """Serve all requests and take turns, until the scheduler waits for a change or for time to pass."""
+        decided_at = None
+        for _ in range(_MOST_AT_ONE_TIME):
+            self.server.serve_all()
+            self.watch()
+            if decided_at != len(self.committed):
+                self.decide()
+                decided_at = len(self.committed)
+            self.carry()
+            if not self.server.requests and decided_at == len(self.committed):
+                return
+        raise AssertionError("the scheduler does not stop sending requests")
+
+    def next_due(self):
+        """When the scheduler next decides without a change in the cluster; None: never."""
+        return next_due(self.state, self.clock.now())
+
+    def has_open_work(self):
+        """Whether a binding or an eviction is not finished, so that an actuator may repeat a request."""
+        state = self.state
+        return bool(state.assumed) or any(is_victim(state.pods[key]) for key in state.evicted)
 
     def end_deleted_pods(self):
         for key, pod in self.server.pods().items():

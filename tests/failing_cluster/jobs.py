@@ -1,0 +1,175 @@
+"""The Job controller, and the programs in the Pods of its Jobs.
+
+A job makes progress while its minimum of Pods work, and keeps that progress when it is interrupted. Then all
+its Pods succeed, and the Job is deleted. Failed Pods are replaced after the backoff of Kubernetes 1.34.
+"""
+
+from dataclasses import dataclass, field
+
+from failing_cluster.kubelets import Kubelets
+from failing_cluster.objects import MINUTE, Objects, Pod
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.wanted_pods import JOB_NAME
+from ganger.live.jobs.owners import JOB_UID
+from ganger.testing.manifests import pod
+
+_FIRST_BACKOFF = 10 * SECOND
+_LONGEST_BACKOFF = 6 * MINUTE
+_INDEX = "batch.kubernetes.io/job-completion-index"
+
+
+@dataclass
+class Job:
+    """`minimum` is None for a Job that is no gang. `work` is the run time that the job still needs.
+
+    With `replaces_terminating`, a Pod is replaced as soon as it is deleted, else only once it has ended.
+    The members of a gang that is below its minimum wait for `patience`, and then fail.
+    """
+
+    namespace: str
+    name: str
+    size: int
+    gpus: int
+    minimum: int | None
+    priority: int
+    work: int
+    grace_s: int = 30
+    replaces_terminating: bool = True
+    patience: int = 30 * MINUTE
+
+    pods: dict[int, str] = field(default_factory=dict)
+    """By index: the key of the Pod that has not failed."""
+    created_pods: int = 0
+    failures: int = 0
+    backoff_end: int = 0
+    runs_since: int | None = None
+    short_since: int | None = None
+
+    @property
+    def key(self) -> str:
+        return f"{self.namespace}/{self.name}"
+
+
+class JobController:
+    def __init__(self, objects: Objects, kubelets: Kubelets) -> None:
+        self._objects, self._server, self._kubelets = objects, objects.server, kubelets
+        self.jobs: dict[str, Job] = {}
+        self.completed = 0
+
+    def submit(self, job: Job) -> None:
+        self.jobs[job.key] = job
+        now = rfc3339(self._objects.now)
+        template = _template(job)
+        spec = {
+            "parallelism": job.size,
+            "completions": job.size,
+            "completionMode": "Indexed",
+            "podReplacementPolicy": "TerminatingOrFailed" if job.replaces_terminating else "Failed",
+            "template": {"metadata": {"labels": template["metadata"]["labels"]}, "spec": template["spec"]},
+        }
+        metadata = {"name": job.name, "namespace": job.namespace, "uid": job.name, "creationTimestamp": now}
+        made = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
+        self._server.put(made | {"status": {"startTime": now}})
+
+    def delete(self, job: Job) -> None:
+        del self.jobs[job.key]
+        self._server.remove("Job", job.key)
+        for each in self._objects.by_job().get(job.key, ()):
+            self._server.delete_pod(each.key)
+
+    def working(self, job: Job) -> list[Pod]:
+        return [each for each in self._objects.by_job().get(job.key, ()) if self._kubelets.works(each)]
+
+    def fail(self, pods: list[Pod]) -> None:
+        for each in pods:
+            self._server.edit("Pod", each.key, "status", phase="Failed")
+
+    def act(self) -> None:
+        by_job = self._objects.by_job()
+        for job in list(self.jobs.values()):
+            pods = by_job.get(job.key, [])
+            self._replace_pods(job, pods)
+            self._run(job, [each for each in pods if self._kubelets.works(each)])
+
+    def times(self) -> list[int]:
+        times = []
+        for job in self.jobs.values():
+            if len(job.pods) < job.size:
+                times.append(job.backoff_end)
+            if job.runs_since is not None:
+                times.append(job.runs_since + job.work)
+            if job.short_since is not None:
+                times.append(job.short_since + job.patience)
+        return times
+
+    def _run(self, job: Job, working: list[Pod]) -> None:
+        now = self._objects.now
+        if job.runs_since is not None:
+            job.work -= now - job.runs_since
+        runs = len(working) >= (job.minimum or 1)
+        job.runs_since = now if runs else None
+        job.short_since = None if runs or not working else job.short_since or now
+        if job.work <= 0:
+            for each in working:
+                self._server.edit("Pod", each.key, "status", phase="Succeeded")
+            self.delete(job)
+            self.completed += 1
+        elif job.short_since is not None and now >= job.short_since + job.patience:
+            self.fail(working)
+
+    def _replace_pods(self, job: Job, pods: list[Pod]) -> None:
+        now = self._objects.now
+        counted = {
+            each.key for each in pods if (each.is_active if job.replaces_terminating else not each.has_ended)
+        }
+        if lost := [index for index, key in job.pods.items() if key not in counted]:
+            job.failures += len(lost)
+            job.backoff_end = now + min(_FIRST_BACKOFF << (job.failures - 1), _LONGEST_BACKOFF)
+            for index in lost:
+                del job.pods[index]
+        if len(job.pods) < job.size and now >= job.backoff_end:
+            for index in range(job.size):
+                if index not in job.pods:
+                    self._create_pod(job, index)
+            # The garbage collector keeps only the newest failed Pods.
+            for each in [each for each in pods if each.has_ended][: -job.size]:
+                self._server.remove("Pod", each.key)
+
+    def _create_pod(self, job: Job, index: int) -> None:
+        job.created_pods += 1
+        made, name = _template(job), f"{job.name}-{index}-{job.created_pods}"
+        owner = {
+            "apiVersion": "batch/v1",
+            "kind": "Job",
+            "name": job.name,
+            "uid": job.name,
+            "controller": True,
+        }
+        made["metadata"]["labels"][_INDEX] = str(index)
+        made["metadata"] |= {
+            "name": name,
+            "uid": name,
+            "creationTimestamp": rfc3339(self._objects.now),
+            "generation": 1,
+            "annotations": {_INDEX: str(index)},
+            "ownerReferences": [owner],
+        }
+        self._server.put(made | {"status": {"phase": "Pending"}})
+        job.pods[index] = f"{job.namespace}/{name}"
+
+
+def _template(job: Job) -> dict:
+    labels = {JOB_NAME: job.name, JOB_UID: job.name}
+    if job.minimum is not None:
+        labels |= {GANG_NAME: job.name, GANG_MINIMUM: str(job.minimum)}
+    return pod(
+        job.name,
+        gpu=job.gpus,
+        namespace=job.namespace,
+        labels=labels,
+        schedulerName="ganger",
+        restartPolicy="Never",
+        priority=job.priority,
+        terminationGracePeriodSeconds=job.grace_s,
+    )
