@@ -44,15 +44,15 @@ class World:
         self._start_times = count(wall_us() - 3600 * SECOND, SECOND)
         """A hold goes by the ages of Pods, which the API has in whole seconds."""
 
-    def schedule_with(self, settings: Manifest) -> None:
-        if settings != self._settings:
+    def schedule_with(self, settings: Manifest, *options: str) -> None:
+        if (settings, options) != self._settings:
             self.stop()
             file = self.cluster.folder / "scheduler.yaml"
             file.write_text(json.dumps(configuration(ganger=settings)))
             self._scheduler = self._stack.enter_context(
-                self.cluster.ganger(self.store, "--config", str(file))
+                self.cluster.ganger(self.store, "--config", str(file), *options)
             )
-            self._settings = settings
+            self._settings = settings, options
 
     def stop(self) -> None:
         if self._scheduler is not None:
