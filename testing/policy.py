@@ -84,9 +84,8 @@ def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bo
     is_older = (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival)
     has_its_turn = holder.namespace != entity.namespace and bool(state.gpu.turns)
     is_overdue = (begin := begin_of_hold(state, entity)) is not None and begin <= attempt.at
-    if is_older or entity.is_short or (has_its_turn and is_overdue):
-        if entity.priority == holder.priority:
-            return True
+    if entity.priority == holder.priority and (is_older or entity.is_short or (has_its_turn and is_overdue)):
+        return True
     pods = members_of(state, entity)
     on_held_nodes = {pod.uid for pod in state.pods.values() if pod.node in hold.nodes}
     if all(pod.owner in on_held_nodes for pod in pods):

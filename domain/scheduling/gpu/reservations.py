@@ -39,7 +39,7 @@ def reservations(state: State, now: int) -> Sequence[Reservation]:
 
 
 def next_timer(state: State, now: int) -> int | None:
-    """The first time after `now` at which kept capacity, a pause or an avoidance ends, or a release begins."""
+    """The first time after `now` at which a reservation, pause or avoidance ends, or a release begins."""
     policy = state.policy
     assert policy is not None
     timers = state.remembered(

@@ -16,7 +16,8 @@ from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
 
 Tally: TypeAlias = Counter[tuple[str, str]]
-"""How many Pods are evicted, by `("budget", key)` and `("group", key)`; of the needed, by `("needed", root)`."""
+"""How many Pods are evicted, by `("budget", key)` and `("group", key)`. `("needed", root)` counts the members
+without which a gang cannot go on."""
 
 
 class Cost(NamedTuple):

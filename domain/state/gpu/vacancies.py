@@ -188,9 +188,8 @@ def _after_failed_binding(state: State, name: str, found: Vacancies, was: _Bound
     root = state.group_of(name)
     if root is None or not state.has_bound(root):
         return _NO_VACANCIES
-    since = (
-        at if found.short_us is None else found.short_us
-    )  # a repeated refusal keeps the capacity no longer
+    # A repeated refusal keeps the capacity no longer than the first.
+    since = at if found.short_us is None else found.short_us
     return replace(found, expected=(*found.expected, vacancy_of(was.pod, was.shape, was.node, since)))
 
 

@@ -13,8 +13,9 @@ from ganger.domain.admission import check_stored
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
-from ganger.domain.state import queue, residents, stored_manifests
+from ganger.domain.state import queue, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.gpu import residents
 from ganger.domain.state.state import State
 from ganger.live.jobs import makers
 from ganger.live.jobs.owners import JOB_NAME

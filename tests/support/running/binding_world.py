@@ -5,6 +5,7 @@ from itertools import count
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
+from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
 from ganger.live.recording.writer import RecordWriter
 from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.binder import Binder
@@ -13,6 +14,7 @@ from ganger.live.scheduling.disruptions import is_victim
 from ganger.live.scheduling.evictor import Evictor
 from ganger.live.scheduling.reconcile import Reconciling
 from ganger.worker.cluster import Cluster
+from ganger.worker.loop import earliest
 from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of
 from support.running.record_writing import listed_pod
 
@@ -86,6 +88,8 @@ class BindingWorld:
             self.committed += self._writer.write([seen for seen, _ in changes], {})
 
     def decide(self):
+        if stuck := newly_stuck(self.state, self.clock.now()):
+            self.commit(stuck)
         for _ in range(_MOST_AT_ONE_TIME):
             if (decision := decide(self.state, self.clock.now())) is None:
                 return
@@ -142,7 +146,7 @@ class BindingWorld:
 
     def next_due(self):
         """When the scheduler next decides without a change in the cluster; None: never."""
-        return next_due(self.state, self.clock.now())
+        return earliest(next_due(self.state, self.clock.now()), next_stuck(self.state))
 
     def has_open_work(self):
         """Whether a binding or an eviction is not finished, so that an actuator may repeat a request."""
