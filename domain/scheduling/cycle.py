@@ -143,10 +143,6 @@ class _Found(msgspec.Struct, frozen=True):
     assumed: frozenset[str] = frozenset()
     pauses: tuple[PreemptionPaused, ...] = ()
 
-    @property
-    def takes_nodes(self) -> bool:
-        return bool(self.bindings or self.victims)
-
     def taking(self, usage: NodeUsage) -> "_Found":
         """These findings, with the volumes and devices that are reserved in `usage`."""
         if usage.claims is None:
@@ -155,12 +151,20 @@ class _Found(msgspec.Struct, frozen=True):
 
 
 def _on_preferred_nodes(policy: Policy, entity: Entity, try_by: Callable[[Policy], _Found]) -> _Found:
-    """The attempt by the first of the policy's preferences that has room, else by the policy itself."""
+    """The attempt by the first of the policy's preferences that has room, else by the policy itself.
+
+    No Pod is evicted only for a preference.
+    """
     found = try_by(policy)
-    if found.takes_nodes and (preferences := policy.preferences(entity)):
-        first = bisect_left(preferences, True, key=lambda each: try_by(each).takes_nodes)
-        return try_by(preferences[first]) if first < len(preferences) else found
-    return found
+    if not (found.bindings or found.victims) or not (preferences := policy.preferences(entity)):
+        return found
+
+    def has_room(preference: Policy) -> bool:
+        other = try_by(preference)
+        return bool(other.bindings or (other.victims and not found.bindings))
+
+    first = bisect_left(preferences, True, key=has_room)
+    return try_by(preferences[first]) if first < len(preferences) else found
 
 
 def _dated(event: ClaimPayload, now: int) -> ClaimPayload:

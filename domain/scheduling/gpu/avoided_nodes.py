@@ -36,6 +36,16 @@ def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
     return tuple(each for each in refusals.get(job, ()) if each.node in state.nodes)
 
 
+def tried_last(state: State, entity: Entity) -> list[str]:
+    """The nodes that `entity` uses only if it must, the worst last.
+
+    First come the nodes that another scheduler has refilled after its evictions, then those that refused it.
+    """
+    pause = state.gpu.setbacks.preemptions.get(entity.name)
+    refilled = (node for node in pause.refilled if node in state.nodes) if pause and pause.times else ()
+    return list(dict.fromkeys((*refilled, *(each.node for each in refusals_of(state, entity)))))
+
+
 def ends_of_avoidance(state: State) -> Iterator[int]:
     """The times at which an avoided node can be tried again without an event."""
     setbacks = state.gpu.setbacks

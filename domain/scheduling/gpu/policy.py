@@ -6,7 +6,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, refusals_of
+from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, tried_last
 from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
 from ganger.domain.scheduling.gpu.nominated_domains import in_nominated_domains
@@ -73,7 +73,7 @@ class GpuRules(Policy):
         return usage
 
     def preferences(self, entity: Entity) -> Sequence[Policy]:
-        nodes = [each.node for each in refusals_of(self.state, entity)]
+        nodes = tried_last(self.state, entity)
         return [GpuRules(self.state, nodes[oldest:]) for oldest in range(len(nodes))]
 
     def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:

@@ -26,7 +26,8 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     """Call `reduce` for `payload`, and record what the event means to the policy."""
     part = state.gpu
     setbacks = part.setbacks
-    if type(payload) in KEY_OF_POD and (part.holds or setbacks.refusals or setbacks.device_errors):
+    follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
+    if follows_pods and type(payload) in KEY_OF_POD:
         _reduce_for_pod(reduce, state, payload, position, at)
     elif isinstance(payload, ev.NodeUpdated | ev.NodeDeleted):
         before = refusals.repair_signs(state, payload)
@@ -60,6 +61,8 @@ def _reduce_for_pod(reduce: Reducer, state: State, payload: ev.Payload, position
     is_on = pod.node if key in state.pods and not pod.terminal else None
     if was_on != is_on:
         holds.count_passes(state, pod, was_on or str(is_on), has_come=was_on is None)
+        if is_on is not None:
+            pauses.pod_came(state, pod, is_on)
 
 
 def begin_anew(state: State, at: int) -> None:

@@ -20,12 +20,24 @@ def paused(state: State, pause: ev.PreemptionPaused | ev.HoldPaused, _: int, __:
     if state.policy is not None:
         setbacks = state.gpu.setbacks
         pauses = setbacks.holds if isinstance(pause, ev.HoldPaused) else setbacks.preemptions
-        pauses[pause.entity] = Pause(pauses.get(pause.entity, Pause()).times + 1, pause.until)
+        before = pauses.get(pause.entity, Pause())
+        pauses[pause.entity] = Pause(before.times + 1, pause.until, refilled=before.refilled)
 
 
 def has_evicted(state: State, preemptor: str) -> None:
     preemptions = state.gpu.setbacks.preemptions
     preemptions[preemptor] = replace(preemptions.get(preemptor, Pause()), has_evicted=True)
+
+
+def pod_came(state: State, pod: Pod, node: str) -> None:
+    """If another scheduler has put `pod` on a nominated `node`, the preemptor tries that node last."""
+    preemptions = state.gpu.setbacks.preemptions
+    if not preemptions or not state.schedules or pod.spec.scheduler in state.schedules:
+        return
+    nominees = (state.pods[key] for key in state.nominated)
+    for name in {state.entity_name(each) for each in nominees if each.nominated == node} & preemptions.keys():
+        others = (each for each in preemptions[name].refilled if each != node)
+        preemptions[name] = replace(preemptions[name], refilled=(*others, node))
 
 
 def pod_bound(state: State, pod: Pod) -> None:

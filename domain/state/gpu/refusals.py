@@ -26,6 +26,7 @@ JOBS_TO_CLOSE: Final = 3
 _MINUTE: Final = 60 * SECOND
 _FIRST_SKIP_US: Final = {True: 2 * SECOND, False: _MINUTE}
 """By whether a binding was refused. A rejection by the kubelet costs more: it fails the Pod."""
+_LONGEST_BACKOFF_US: Final = 5 * _MINUTE
 _LONGEST_CLOSURE_US: Final = 240 * _MINUTE
 _REMEMBERED_US: Final = 60 * _MINUTE
 """For a job without Pods. Its controller waits up to 10 minutes before it replaces them."""
@@ -48,21 +49,30 @@ def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) 
     # 1. The job remembers the node. The Pods of one attempt count as one refusal.
     last = next((each for each in before if each.node == refused.node), None)
     if last is None or _was_placed_after(pod, last, at):
-        times = 1 if last is None else last.times + 1
-        skip = doubled(_FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED], times - 2) if times > 1 else 0
-        new = Refusal(refused.node, pod.key, refused.reason, times, at, at + skip)
-        setbacks.refusals[job] = (*(each for each in before if each is not last), new)
-    # 2. A preemptor whose first nodes refuse its dry run may choose other victims without a pause.
+        others = (each for each in before if each is not last)
+        setbacks.refusals[job] = (*others, last := _after_refusal(last, refused, at))
     if (entity := state.entity_of(pod)) is not None:
+        # 2. A preemptor whose first nodes refuse its dry run may choose other victims without a pause.
         if not before:
             setbacks.preemptions.pop(entity.name, None)
+        # 3. A job that cannot do without the node waits a second longer after each refusal.
+        entity.due_us = max(entity.due_us, at + min((last.times - 1) * SECOND, _LONGEST_BACKOFF_US))
         entity.changed = position
         state.queue.put(entity)
-    # 3. Device errors count against the node itself.
+    # 4. Device errors count against the node itself.
     if refused.reason == DEVICE_ERROR and pod.spec.extended and refused.node in state.nodes:
         errors = setbacks.device_errors.get(refused.node, DeviceErrors())
         setbacks.device_errors[refused.node] = _after_error(errors, job, at)
     state.queue.note(ChangeKind.FREED, position)  # capacity that was kept on that node moves
+
+
+def _after_refusal(last: Refusal | None, refused: ev.NodeRefused, at: int) -> Refusal:
+    """The time for which the job skips the node doubles, up to the time for which the node has refused it."""
+    if last is None:
+        return Refusal(refused.node, refused.pod, refused.reason, 1, at, at, at)
+    first = _FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED]
+    skip = min(doubled(first, last.times - 1), max(first, at - last.since_us))
+    return Refusal(refused.node, refused.pod, refused.reason, last.times + 1, at, at + skip, last.since_us)
 
 
 def _was_placed_after(pod: Pod, refusal: Refusal, at: int) -> bool:

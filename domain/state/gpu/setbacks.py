@@ -13,6 +13,8 @@ class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
     at_us: int
     until_us: int
     """Until then the job skips the node. Afterwards it tries the node last."""
+    since_us: int = 0
+    """The time of the first of these refusals."""
 
 
 class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -40,6 +42,8 @@ class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
     until_us: int = 0
     has_evicted: bool = False
     """Whether the entity has evicted Pods since, without starting."""
+    refilled: tuple[str, ...] = ()
+    """The nominated nodes to which another scheduler has added Pods, the latest last."""
 
 
 class Setbacks(msgspec.Struct, array_like=True):
