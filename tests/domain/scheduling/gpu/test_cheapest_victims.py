@@ -68,6 +68,13 @@ def test_the_order_of_preference(pods, first, second, victim):
     assert victims_of(cluster, job("vip", 8, pods, **HIGH)) == [victim]
 
 
+@pytest.mark.parametrize(("allowed", "victim"), [(0, "large"), (1, "small")])
+def test_a_budget_is_violated_only_by_more_evictions_than_it_allows(allowed, victim):
+    cluster = GpuCluster(*nodes(2), budget("kept", labels={"app": "kept"}, minAvailable=1 - allowed))
+    cluster.submit(running("small", 4, [0], labels={"app": "kept"}), running("large", 8, [1])).run(60)
+    assert victims_of(cluster, job("vip", 8, **HIGH)) == [victim]
+
+
 def test_a_gang_loses_only_the_members_above_its_minimum():
     cluster = GpuCluster(*nodes(6)).submit(running("pair", 8, [4, 5])).run(60)
     cluster.submit(running("elastic", 8, [0, 1, 2, 3], minimum=3))

@@ -167,10 +167,12 @@ def test_a_cluster_at_rest_writes_nothing_more():
     assert next_due(cluster.state, cluster.now) is None
 
 
-@pytest.mark.parametrize(("kind", "starts"), [("Pod", True), ("Job", False)])
-def test_a_pod_is_not_kept_off_if_a_pod_in_the_way_owns_it(kind, starts):
-    cluster = busy(2).submit(job("big", 8, 2)).run(60)
-    owner = {"apiVersion": "v1", "kind": kind, "name": "on-0", "uid": cluster.state.pods["default/on-0"].uid}
+@pytest.mark.parametrize(
+    ("kind", "name", "starts"), [("Pod", "on-0", True), ("Job", "on-0", False), ("Pod", "no-gpu", False)]
+)
+def test_a_pod_is_not_kept_off_if_a_pod_in_the_way_owns_it(kind, name, starts):
+    cluster = busy(2).submit(job("no-gpu", 0), job("big", 8, 2)).run(60)
+    owner = {"apiVersion": "v1", "kind": kind, "name": name, "uid": cluster.state.pods[f"default/{name}"].uid}
     (executor,) = job("executor", 1)
     executor["metadata"]["ownerReferences"] = [owner]
     cluster.submit(job("other", 1), [executor])

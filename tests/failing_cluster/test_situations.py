@@ -1,0 +1,257 @@
+"""One failure at a time. Both judges watch each test."""
+
+from itertools import pairwise
+
+import pytest
+
+from failing_cluster.cluster import FailingCluster
+from failing_cluster.jobs import Job
+from failing_cluster.kubelets import Fault
+from failing_cluster.objects import DAY, HOUR, MINUTE
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.store.log import EventLog
+
+REFUSING = [Fault.REJECTS, Fault.DENIED, Fault.DENIED_LATE]
+
+
+class Situation(FailingCluster):
+    def submit(self, key, size=1, *, gpus=8, priority=0, work=DAY, **more):
+        """Submit a Job, which is a gang if it has several Pods, and let the scheduler decide."""
+        job = Job(*key.split("/"), size, gpus, size if size > 1 else None, priority, work, **more)
+        self.jobs.submit(job)
+        self.run(0)
+        return job
+
+    def run(self, length):
+        self.run_until(self.objects.now + length)
+        state = self.world.state
+        assert decode_state(encode_state(state)).gpu.setbacks == state.gpu.setbacks
+
+    def nodes_of(self, job):
+        return sorted(each.node for each in self.jobs.working(job))
+
+    def told(self, kind):
+        return self.world.facts(kind)
+
+    def times_of(self, kind):
+        return [event.at for event in self.world.committed if isinstance(event.payload, kind)]
+
+
+@pytest.fixture
+def cluster_of(store):
+    def make(nodes, *, evicts_others=False, **settings):
+        return Situation(
+            EventLog(store, "failing"), nodes, GpuPolicy(**settings), evicts_others=evicts_others
+        )
+
+    return make
+
+
+def pauses_between(times):
+    return [(later - earlier) // SECOND for earlier, later in pairwise(sorted(set(times)))]
+
+
+# A Pod that does not stop is stuck.
+
+
+def with_a_victim_that_hangs(cluster):
+    """Returns the preemptor, which has just evicted a Pod from n1."""
+    cluster.submit("red/old")
+    cluster.run(HOUR)
+    cluster.submit("red/young")
+    cluster.kubelets.break_node("n1", Fault.HANGS)
+    return cluster.submit("blue/urgent", 3, priority=100)
+
+
+def test_a_preemptor_takes_another_victim_when_the_first_is_stuck(cluster_of):
+    cluster = cluster_of(4)
+    urgent = with_a_victim_that_hangs(cluster)
+    cluster.run((30 + 119) * SECOND)
+    assert (cluster.told(ev.PodStuck), cluster.safety.evictions) == ([], 1)
+    cluster.run((1 + 30) * SECOND)
+    assert [(each.node, each.unreachable) for each in cluster.told(ev.PodStuck)] == [("n1", False)]
+    assert cluster.nodes_of(urgent) == ["n0", "n2", "n3"]
+
+
+def test_a_terminating_pod_on_an_unreachable_node_is_stuck_at_once(cluster_of):
+    cluster = cluster_of(4)
+    urgent = with_a_victim_that_hangs(cluster)
+    cluster.kubelets.break_node("n1", Fault.DIES)
+    cluster.run(30 * SECOND)
+    assert [(each.node, each.unreachable) for each in cluster.told(ev.PodStuck)] == [("n1", True)]
+    assert cluster.nodes_of(urgent) == ["n0", "n2", "n3"]
+
+
+def test_no_job_is_evicted_beside_a_stuck_pod_until_that_pod_stops(cluster_of):
+    cluster = cluster_of(1)
+    hanging, healthy = cluster.submit("red/hanging", gpus=4), cluster.submit("red/healthy", gpus=4)
+    cluster.kubelets.break_node("n0", Fault.HANGS)
+    cluster.jobs.delete(hanging)
+    cluster.run(10 * MINUTE)
+    urgent = cluster.submit("blue/urgent", priority=100)
+    cluster.run(HOUR)
+    assert cluster.nodes_of(healthy) == ["n0"]
+    cluster.kubelets.repair("n0")
+    cluster.run(MINUTE)
+    assert (cluster.nodes_of(urgent), cluster.world.state.gpu.setbacks.stuck) == (["n0"], {})
+
+
+@pytest.mark.parametrize("replaces_terminating", [True, False])
+def test_the_spare_node_is_reserved_for_a_member_whose_node_has_died(cluster_of, replaces_terminating):
+    cluster = cluster_of(3)
+    cluster.submit("red/train", 2, replaces_terminating=replaces_terminating)
+    cluster.kubelets.break_node("n1", Fault.DIES)
+    cluster.run(5 * MINUTE)
+    assert cluster.nodes_of(cluster.submit("blue/small", gpus=1)) == []
+
+
+# A gang keeps its capacity while its owner wants the Pods.
+
+
+def test_a_gang_whose_members_all_fail_gets_its_nodes_back(cluster_of):
+    cluster = cluster_of(2)
+    train, small = cluster.submit("red/train", 2), cluster.submit("blue/small", gpus=1)
+    cluster.jobs.fail(cluster.jobs.working(train))
+    cluster.run(MINUTE)
+    assert (cluster.nodes_of(train), cluster.nodes_of(small)) == (["n0", "n1"], [])
+
+
+def test_the_capacity_of_a_failed_gang_is_free_when_its_job_is_deleted(cluster_of):
+    cluster = cluster_of(2)
+    train, small = cluster.submit("red/train", 2), cluster.submit("blue/small", gpus=1)
+    cluster.jobs.fail(cluster.jobs.working(train))
+    cluster.run(SECOND)
+    cluster.jobs.delete(train)
+    cluster.run(0)
+    assert cluster.nodes_of(small) == ["n0"]
+
+
+def test_the_capacity_of_a_failed_gang_is_free_after_hold_for_lost_member(cluster_of):
+    cluster = cluster_of(2)
+    train, small = cluster.submit("red/train", 2), cluster.submit("blue/small", gpus=1)
+    train.failures = 10  # so the Job controller waits for 6 minutes
+    cluster.jobs.fail(cluster.jobs.working(train))
+    cluster.run(119 * SECOND)
+    assert cluster.nodes_of(small) == []
+    cluster.run(SECOND)
+    assert cluster.nodes_of(small) == ["n0"]
+
+
+# A node that refuses Pods is avoided.
+
+
+@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("fault", REFUSING)
+def test_a_job_tries_other_nodes_after_one_refusal(cluster_of, fault, size):
+    cluster = cluster_of(3)
+    cluster.kubelets.break_node("n0", fault)
+    train = cluster.submit("red/train", size)
+    cluster.run(MINUTE)
+    assert cluster.nodes_of(train) == ["n1", "n2"][:size]
+    assert [each.node for each in cluster.told(ev.NodeRefused)] == ["n0"]
+
+
+@pytest.mark.parametrize("fault", REFUSING)
+def test_a_job_retries_the_only_node_and_starts_soon_after_its_repair(cluster_of, fault):
+    cluster = cluster_of(1)
+    cluster.kubelets.break_node("n0", fault)
+    train = cluster.submit("red/train")
+    cluster.run(2 * HOUR)
+    assert pauses_between(cluster.times_of(ev.NodeRefused))[-1] > 100
+    cluster.kubelets.repair("n0")
+    cluster.run(6 * MINUTE)
+    assert cluster.nodes_of(train) == ["n0"]
+    assert cluster.world.state.gpu.setbacks.refusals == {}
+
+
+def test_one_refusal_is_no_reason_to_evict_a_job_on_another_node(cluster_of):
+    cluster = cluster_of(2)
+    cluster.submit("blue/low")
+    cluster.kubelets.break_node("n1", Fault.REJECTS)
+    urgent = cluster.submit("red/urgent", priority=100)
+    cluster.kubelets.repair("n1")
+    cluster.run(MINUTE)
+    assert (cluster.nodes_of(urgent), cluster.safety.evictions) == (["n1"], 0)
+
+
+def test_a_preemptor_spares_the_victim_on_a_node_that_refuses_its_dry_run(cluster_of):
+    cluster = cluster_of(2)
+    cluster.submit("red/old")
+    cluster.run(HOUR)
+    young = cluster.submit("red/young")
+    cluster.kubelets.break_node("n1", Fault.DENIED)
+    urgent = cluster.submit("blue/urgent", priority=100)
+    cluster.run(MINUTE)
+    assert (cluster.nodes_of(urgent), cluster.nodes_of(young), cluster.safety.evictions) == (
+        ["n0"],
+        ["n1"],
+        1,
+    )
+
+
+def rejects_three_jobs(cluster, teams):
+    cluster.kubelets.break_node("n0", Fault.REJECTS)
+    for number, team in enumerate(teams):
+        cluster.jobs.delete(cluster.submit(f"{team}/rejected-{number}"))
+    assert len(cluster.told(ev.NodeRefused)) == 3
+
+
+def test_a_node_with_device_errors_is_closed_for_a_time_that_doubles(cluster_of):
+    cluster = cluster_of(2)
+    rejects_three_jobs(cluster, ["red", "green", "red"])
+    for number in range(16):
+        cluster.run(30 * SECOND)
+        cluster.jobs.delete(cluster.submit(f"blue/next-{number}", gpus=8, grace_s=0))
+    assert pauses_between(cluster.times_of(ev.NodeRefused)) == [60, 120, 240]
+    cluster.kubelets.repair("n0")
+    cluster.run(8 * MINUTE)
+    assert cluster.nodes_of(cluster.submit("blue/probe", gpus=1)) == ["n0"]
+    assert cluster.world.state.gpu.setbacks.device_errors == {}
+
+
+def test_the_device_errors_of_one_tenant_close_a_node_only_to_that_tenant(cluster_of):
+    cluster = cluster_of(2)
+    rejects_three_jobs(cluster, ["red"] * 3)
+    cluster.kubelets.repair("n0")
+    assert cluster.nodes_of(cluster.submit("red/next")) == ["n1"]
+    assert cluster.nodes_of(cluster.submit("blue/valid")) == ["n0"]
+
+
+# An eviction must pay.
+
+
+def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_node(cluster_of):
+    cluster = cluster_of(1, evicts_others=True)
+    cluster.kubelets.break_node("n0", Fault.REFILLED)
+    cluster.submit("red/urgent", priority=100)
+    cluster.run(20 * MINUTE)
+    assert pauses_between(cluster.times_of(ev.PodEvicted)) == [30 + 60, 30 + 120, 30 + 240, 30 + 480]
+
+
+def test_after_its_pause_a_preemptor_tries_the_refilled_node_last(cluster_of):
+    cluster = cluster_of(2, evicts_others=True)
+    cluster.submit("blue/old")
+    cluster.run(HOUR)
+    cluster.kubelets.break_node("n1", Fault.REFILLED)
+    urgent = cluster.submit("red/urgent", priority=100)
+    cluster.run(3 * MINUTE)
+    assert [each.node for each in cluster.told(ev.PodEvicted)] == ["n1", "n0"]
+    assert (cluster.nodes_of(urgent), cluster.world.state.gpu.setbacks.preemptions) == (["n0"], {})
+
+
+# Holds
+
+
+def test_a_deadline_that_is_added_to_a_running_job_lets_a_hold_begin(cluster_of):
+    cluster = cluster_of(2, hold_after_us=MINUTE)
+    cluster.submit("red/long", gpus=1)
+    cluster.run(10 * HOUR)
+    cluster.submit("blue/big", 2)
+    cluster.run(HOUR)
+    assert cluster.told(ev.NodesHeld) == []
+    cluster.world.server.edit("Job", "red/long", "spec", activeDeadlineSeconds=(11 * HOUR + MINUTE) // SECOND)
+    cluster.run(0)
+    assert [each.entity for each in cluster.told(ev.NodesHeld)] == ["PodGroup/blue/big"]
