@@ -20,9 +20,11 @@ from ganger.domain.explaining.recorded_attempt import names
 from ganger.domain.explaining.topology_domains import best_domain, domains_line, kind_of_domain
 from ganger.domain.explaining.uncounted_members import uncounted
 from ganger.domain.findings.phrase import Phrase, phrase
+from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.log.events import GroupFinding, ShapeFinding
+from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.state.group_forest import Chain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
@@ -151,6 +153,7 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding], now: 
         said = (text, *_where_others_run(state, last), *(misfit.reasons if misfit.kind in _OF_CLAIMS else ()))
         misfit = WhyNoneFits(CauseKind.TOPOLOGY, said, resource=best.resource or misfit.resource)
     first, *more = misfit.clauses
+    more += _by_affinity(state, held)
     if held is not None and held.placements and not misfit.on_nodes:
         more += _closed_nodes(state, held, shapes, now)
     if not last.placements and (where := _inside(path)):
@@ -166,6 +169,16 @@ def _cause(state: State, found: FindingsByGroup, path: list[GroupFinding], now: 
         domain=domain,
         topology_key=None if held is None else held.topology_key,
     )
+
+
+def _by_affinity(state: State, held: GroupFinding | None) -> list[Phrase]:
+    """Says so if the group `held` must be in one domain only because of its members' affinity."""
+    group = None if held is None or state.policy is None else state.group_of(held.group)
+    if held is None or group is None or group.kind != POD_GROUP or group.topology_key is not None:
+        return []
+    if (key := key_of_affinity(state, group)) is None or key != held.topology_key:
+        return []
+    return [(f"the required Pod affinity among its members keeps them in one {kind_of_domain(key)}",)]
 
 
 def _closed_nodes(state: State, held: GroupFinding, shapes: Sequence[ShapeFinding], now: int) -> list[Phrase]:
@@ -208,7 +221,7 @@ def _misfit(
     if not shapes:
         unlabelled = last.topology_key is not None and last.domain is None and last.refused_with is None
         return WhyNoneFits(CauseKind.TOPOLOGY if unlabelled else CauseKind.MINIMUM, _untried(state, last))
-    shape = shapes[0]
+    shape = shapes[-1] if last.text == NEEDED_MEMBER else shapes[0]
     found = misfit_of(state, shape, now, max(last.minimum - last.scheduled, 1))
     is_about_room = alone and found.kind in (CauseKind.RESOURCES, *_OF_CLAIMS)
     if is_about_room and (needed := _nodes_needed(state, last, shape, now)) is not None:
@@ -277,6 +290,8 @@ def cause_of_failed_filter(state: State, shape: ShapeFinding, now: int) -> RootC
 
 def _had(last: GroupFinding, pod: str) -> str:
     """How many Pods of a group fit before `pod`, which does not fit on any node."""
+    if last.text == NEEDED_MEMBER:
+        return f"{pod} belongs to the minimum, since no other member can replace it, and does not fit"
     if not last.scheduled:
         return f"{f'it needs {last.minimum} Pods, ' if last.minimum > 1 else ''}{pod} does not fit"
     verb = number_of(last.scheduled, "fits", "fit")

@@ -1,6 +1,7 @@
 """The next attempt of an entity: its place in the queue, the time, the events that cause it, what is
 missing."""
 
+from collections import Counter
 from collections.abc import Container, Iterable
 
 from ganger.domain.explaining.figures import EntityAhead, QueuePlace
@@ -14,6 +15,7 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResource
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gpu.minimum import TASK_LABEL, lacks_task
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
@@ -179,7 +181,19 @@ def _held(state: State, entity: Entity) -> str:
         return "; ".join((text, *(f"{each} does not exist" for each in _absent(state, entity))))
     if entity.gate.plugin == "GangScheduling" and root is not None:
         return _quorum_of(state, root)
+    if root is not None and root.kind == POD_GROUP and lacks_task(state, root):
+        return _short_tasks(state, root)
     return f"it is gated: {entity.gate.text}"
+
+
+def _short_tasks(state: State, root: Group) -> str:
+    """The tasks that have fewer Pods than their minimums."""
+    pods = Counter(dict(state.pods[key].labels).get(TASK_LABEL) for key in state.members_of(root.key).pending)
+    short = ((task, count) for task, count in root.task_minimums if pods[task] < count)
+    return "; ".join(
+        f"task {task} has {so_many(pods[task], 'Pod')}, minTaskMember asks for {count}"
+        for task, count in short
+    )
 
 
 def _members_below(state: State, entity: Entity) -> int:

@@ -1,5 +1,9 @@
-"""The words for what has gone wrong under the policy `gpu`, for the history and for Kubernetes Events."""
+"""The words for what has gone wrong under the policy `gpu`, in the history, in Events and in conditions."""
 
+import re
+from collections.abc import Callable
+
+from ganger.domain.kube.messages import preemption_in_vain, preemption_paused
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log import events as ev
 
@@ -20,3 +24,20 @@ def setback_told(setback: ev.Setback) -> str:
         case ev.HoldPaused(until=until):
             what = "keeps losing its reserved nodes to higher priorities"
             return f"{what}; it reserves no nodes until {rfc3339(until)}"
+
+
+def end_of_pause(message: str) -> str | None:
+    """The time until which `message`, of a Pod or an attempt, says that the preemption is paused."""
+    return _argument_in(message, preemption_paused)
+
+
+def refusal_of_binding(message: str) -> str | None:
+    """Why the binding would fail, if `message` gives that as the reason to preempt nothing."""
+    return _argument_in(message, preemption_in_vain)
+
+
+def _argument_in(message: str, text: Callable[[str], str]) -> str | None:
+    """The argument with which `text` was made, if `message` contains that text."""
+    before, after = map(re.escape, text("\0").split("\0"))
+    found = re.search(rf"{before}(.+?){after}(?!\w)", message)
+    return None if found is None else found[1]

@@ -140,7 +140,7 @@ class Run:
             assert isinstance(last, ev.GroupAttempted)
             assert self.found is not None
             return _attempts(first, last, self.found, subject)
-        if len(self.payloads) == 1 or isinstance(first, ev.VerdictObserved | ev.Advised):
+        if len(self.payloads) == 1 or isinstance(first, ev.VerdictObserved | ev.Advised | ev.Setback):
             return summary_of(first, subject) + self._others(about)
         return self._phases() or self._counted() + self._details()
 
@@ -232,8 +232,10 @@ def _result(
             return ("advice", payload.entity), (payload.outcome, payload.agreement, finding_in(payload))
         case ev.NodesHeld() | ev.PreemptionPaused() | ev.HoldPaused():
             return None, payload.entity
-        case ev.PodStuck() | ev.NodeRefused():
-            return None, payload.pod
+        case ev.PodStuck():
+            return None, (payload.node, payload.unreachable)
+        case ev.NodeRefused():
+            return None, (payload.node, payload.reason)
         case ev.VerdictObserved():
             said = payload.condition, payload.status, payload.reason, payload.message
             return (payload.subject, payload.condition), said

@@ -1,7 +1,7 @@
 """The nodes that a waiting Pod could use if one thing were different, and what that is.
 
 They are found in the State, in which no member of a refused group is on a node. So the amounts are those that
-are really free. Room that is held for another gang is not.
+are really free. Room that is held for another gang is not, and the Pod may not use an avoided node.
 """
 
 from collections import defaultdict
@@ -12,6 +12,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
+from ganger.domain.explaining.avoided_nodes import avoided_nodes, leave_out_avoided
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.node_facts import NodeFacts
@@ -94,10 +95,14 @@ class Suitability:
         others = () if entity is None else for_others(state, entity, now)
         reserve(self._usage, held := [share for each in others for share in each.shares])
         self._held = {share.node for share in held}
+        self.avoided = {} if entity is None else avoided_nodes(state, entity, [pod], now)
+        leave_out_avoided(self._usage, self.avoided)
         ((_, self._shape),) = shaped(state, [pod])
         self._asked = {name: int(amount) for name, amount in self._shape.requests}
         self.allowed: Mask = eligibility(self._usage, self._shape).allowed
         """The nodes that the Pod may use, if they have enough free and no other Pod is in the way."""
+        if self.avoided:
+            self.allowed = self.allowed & ~np.isin(self._usage.names, list(self.avoided))
 
     @cached_property
     def refused_by(self) -> defaultdict[str, Mask]:

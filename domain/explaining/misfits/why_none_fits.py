@@ -7,6 +7,7 @@ several, or if none does, the order is that of `_LEADING`, after a cause that ru
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from ganger.domain.explaining.avoided_nodes import IS_AVOIDED
 from ganger.domain.explaining.devices.obstacles import device_obstacles
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.explaining.misfits.nearly_suitable import (
@@ -14,18 +15,20 @@ from ganger.domain.explaining.misfits.nearly_suitable import (
     Suitability,
     clauses,
     suitability,
+    waiting_pod,
 )
 from ganger.domain.explaining.misfits.obstacles import of_filter
 from ganger.domain.explaining.volumes.obstacles import volume_obstacles
 from ganger.domain.findings.phrase import Listed, Phrase, phrase
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
-from ganger.domain.kube.resources import shortage
+from ganger.domain.kube.resources import PODS, shortage
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.inter_pod_affinity import REPELLED
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.scheduling.gpu.reservations import skipped_by
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -80,7 +83,9 @@ def _without_claims(state: State, shape: ShapeFinding, missing: int, now: int) -
     if not shape.nodes:
         return WhyNoneFits(CauseKind.PLUGIN, (shape.message,))
     nodes = suitability(state, shape, now)
-    first, *others = sorted(shape.nodes, key=lambda reason: _rank(shape, nodes, reason, missing))
+    if not (true_reasons := _without_skipped(state, shape, now)):
+        return WhyNoneFits(CauseKind.RESOURCES, (f"each node {IS_AVOIDED}",))
+    first, *others = sorted(true_reasons, key=lambda reason: _rank(shape, nodes, reason, missing))
     kind, resource = _kind(first), resource_of(shape, first)
     near = [each for each in (nodes.near if nodes else ()) if _is_worth_naming(each, kind)]
     near.sort(key=lambda each: _is_of_node(first) and each.kind is not kind)
@@ -93,6 +98,15 @@ def _without_claims(state: State, shape: ShapeFinding, missing: int, now: int) -
     reasons = dict.fromkeys(_reason(state, shape, nodes, reason) for reason in said[:_SAID])
     found = WhyNoneFits(kind, tuple(reasons), tuple(clauses(near)), resource, objects_of(near))
     return _with_reserved(found, nodes.reserved_by() if nodes else ())
+
+
+def _without_skipped(state: State, shape: ShapeFinding, now: int) -> Sequence[NodeReason]:
+    """The reasons of `shape`. A node that the job skips has no Pod slots in an attempt, but lacks none."""
+    pod = waiting_pod(state, shape) if state.gpu.setbacks.refusals else None
+    if pod is None or (entity := state.entity_of(pod)) is None:
+        return shape.nodes
+    skipped = len(skipped_by(state, entity, now))
+    return [each for each in shape.nodes if each.reason != shortage(PODS) or each.count > skipped]
 
 
 def _rank(

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
+from ganger.domain.explaining.avoided_nodes import IS_AVOIDED, avoided_nodes
 from ganger.domain.explaining.node_map.needed_pods import NeededPods
 from ganger.domain.explaining.node_map.parts import NodeFit
 from ganger.domain.explaining.topology_domains import kind_of_domain
@@ -49,6 +50,9 @@ def room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, RoomO
         for name, each in otherwise.items():
             if name in held and each.takes and not room[name].takes:
                 room[name] = room[name]._replace(finding=NodeFit.HELD, reason="")
+    for name in avoided_nodes(state, entity, [needed.pod], now):
+        if not room[name].takes:
+            room[name] = RoomOnNode(NodeFit.RULED_OUT, reason=IS_AVOIDED)
     return room
 
 

@@ -4,9 +4,10 @@ from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
 from ganger.domain.explaining.figures import PodPlacement
-from ganger.domain.explaining.proofs.exhaustive_search import missed, search
+from ganger.domain.explaining.proofs.exhaustive_search import Searched, missed, search
 from ganger.domain.explaining.proofs.infeasibility import infeasible
-from ganger.domain.state.gpu.minimum import leaders_are_enough
+from ganger.domain.state.gpu.minimum import leaders_are_enough, needed_members
+from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -47,10 +48,19 @@ def _feasibility(state: State, entity: Entity, now: int) -> Feasibility:
         return Feasibility(NOT_FOUND)
     if not searched.found:
         return Feasibility(INFEASIBLE, _exhausted(searched.steps))
-    if not missed(state, entity, searched, now):
+    if not missed(state, entity, searched, now) or _lacks_needed(state, root, searched):
         return Feasibility(NOT_FOUND)
     spots = (PodPlacement(pod=key.rpartition("/")[2], node=node) for key, node in searched.found)
     return Feasibility(NOT_FOUND, missed=tuple(spots))
+
+
+def _lacks_needed(state: State, root: Group | None, searched: Searched) -> bool:
+    """Whether the placement leaves out a member that the policy `gpu` counts toward the minimum."""
+    if state.policy is None or root is None:
+        return False
+    leaves = (state.groups[key] for key in state.leaves_of(root.kind, root.key) if key in state.groups)
+    needed = {key for leaf in leaves for key in needed_members(state, leaf) if state.pods[key].node is None}
+    return not needed.issubset(key for key, _ in searched.found)
 
 
 def _exhausted(steps: int) -> str:

@@ -140,6 +140,11 @@ def _refused(unit: SchedulingUnit, status: Status) -> Status:
     unsaid = (f"no message of {unit.scheduler} was found. ganger finds: ", *found)
     summary = (unit.reported.message,) if unit.reported.message else unsaid
     at = LogMoment(position=unit.state.position, time=status.at.time)  # a dry run is not in the log
+    reported = unit.reported
+    has_own_rule = reported.names_avoided_nodes or reported.needs_certain_members
+    is_withheld = reported.withholds_preemption or (has_own_rule and unit.starts_only_in_dry_run)
+    if is_withheld and status.verdict is VerdictKind.WAITING_ON_PREEMPTION:  # only the dry run preempts
+        status = replace(status, verdict=VerdictKind.UNSCHEDULABLE)
     return replace(status, at=at, summary=summary, attempt=None, is_queue_known=False)
 
 

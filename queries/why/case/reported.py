@@ -1,11 +1,12 @@
 """What the scheduler and the queue of an observed cluster report about pending Pods."""
 
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from ganger.domain.explaining.figures import CauseKind, Gate
+from ganger.domain.explaining.setbacks import end_of_pause, refusal_of_binding
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
+from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.unread_claims import unread_for_devices
@@ -22,6 +23,9 @@ from ganger.queries.why.case.pending_pods import PendingPods
 
 if TYPE_CHECKING:
     from ganger.live.foreign.adapter import Adapter
+
+BELOW_TASK_MINIMUM: Final = "waiting for the minTaskMember pods"
+"""The beginning of the text of that gate."""
 
 
 class Reported:
@@ -52,6 +56,26 @@ class Reported:
     def names_held_room(self) -> bool:
         """Whether `ganger schedule` has refused it while room was held for others."""
         return any(HELD_ROOM_MESSAGE in each for each in self.messages)
+
+    @property
+    def names_avoided_nodes(self) -> bool:
+        """Whether `ganger schedule` has refused it while it avoided nodes."""
+        return any(AVOIDED_NODES_MESSAGE in each for each in self.messages)
+
+    @property
+    def withholds_preemption(self) -> bool:
+        """Whether `ganger schedule` has paused its preemption, or could not bind it after a preemption."""
+        return any(end_of_pause(each) or refusal_of_binding(each) for each in self.messages)
+
+    @property
+    def names_own_rule(self) -> bool:
+        """Whether `ganger schedule` keeps it waiting for a reason that only its store has."""
+        return self.names_held_room or self.names_avoided_nodes or self.withholds_preemption
+
+    @property
+    def needs_certain_members(self) -> bool:
+        """Whether `ganger schedule` lacks members, or room for members, that no other member can replace."""
+        return any(NEEDED_MEMBER in each or BELOW_TASK_MINIMUM in each for each in self.messages)
 
     @property
     def refuses_leaders(self) -> bool:

@@ -85,6 +85,19 @@ class SchedulingUnit(PendingPods):
             return Standing.UNKNOWN
         return Standing.GATED if self.dry_run.opinion is None else Standing.REFUSED
 
+    @property
+    def starts_only_in_dry_run(self) -> bool:
+        """Whether a dry run finds room or victims, while its scheduler has nominated no node."""
+        if self.is_logged or self.standing is not Standing.REFUSED:
+            return self.standing is Standing.FITS
+        opinion, has_preempted = self.dry_run.opinion, any(pod.nominated for pod in self.pods)
+        return opinion is not None and bool(opinion.decision.attempt.victims) and not has_preempted
+
+    @property
+    def lacks_needed_member(self) -> bool:
+        """Whether only the condition tells why it waits: a dry run takes any members for the minimum."""
+        return self.reported.needs_certain_members and self.starts_only_in_dry_run
+
     @cached_property
     def logged(self) -> Analysis:
         """What the State and the log say of it."""

@@ -1,7 +1,7 @@
 """Checks that look at one Pod at a time. Equal faults of many Pods are one finding."""
 
 from collections.abc import Iterable, Iterator
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
@@ -10,6 +10,9 @@ from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.live.jobs.view import JobView
 from ganger.queries.why.case.case import Case
+
+LONGEST_REPLACEMENT_US: Final = 600 * SECOND
+"""How long a controller that is well may back off before it replaces a Pod."""
 
 
 class PodFault(NamedTuple):
@@ -70,7 +73,9 @@ def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
 
 
 def is_overdue(case: Case, pod: Pod) -> bool:
-    """Whether `pod` is past its grace period by a minute: a kubelet needs some seconds to end it."""
+    """Whether `pod` is logged as stuck, or is past its grace period by a minute: a kubelet needs time."""
+    if pod.key in case.state.gpu.setbacks.stuck:
+        return True
     deletion = pod.deletion
     return deletion is not None and case.now > deletion.at + (deletion.grace + 60) * SECOND
 

@@ -41,6 +41,7 @@ STEPS: Final[Mapping[str, str]] = {
     "scheduling.minimum": "create the missing members, or lower the minimum",
     "scheduling.missingClaim": "create the ResourceClaim or its template, or correct it",
     "scheduling.missingGroup": "create the missing group, or correct the references to groups",
+    "scheduling.neededMember": "create that member or add a node that suits it, or lower its requests",
     "scheduling.nodeComing": "if the node does not become ready, read the log of the autoscaler",
     "scheduling.nodesChosen": "if that lasts, check that the provisioner or the driver runs",
     "scheduling.plugin": "change what the plugin objects to, or the scheduler's configuration",
@@ -49,9 +50,11 @@ STEPS: Final[Mapping[str, str]] = {
     "scheduling.resourceClaims": "add devices that match its claims, or claim other devices",
     "scheduling.resources": _MORE_ROOM,
     "scheduling.room": "change the job or the nodes, so that all its Pods fit",
+    "scheduling.roomKept": "if the expected Pods do not appear, read the log of its controller",
     "scheduling.taints": "find out why the nodes are tainted, or add nodes without that taint",
     "scheduling.topology": "add nodes where the topology constraint needs them, or loosen the constraint",
     "scheduling.volumes": "give its Pods claims whose volumes they can use on a node with free capacity",
+    "scheduling.wouldNotBind": "change its claims, or let ganger read what it lacks; or use kube-scheduler",
 }
 
 _OF_STAGES: Final[Mapping[Stage, str]] = {

@@ -18,6 +18,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.refused import Demand
 from ganger.live.jobs.owners import owner_of
 from ganger.queries.why.trial.deadlines import interrupted_by
+from ganger.queries.why.trial.setbacks import relies_on_healing
 from ganger.queries.why.trial.trial import Trial
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
 
@@ -113,6 +114,8 @@ class _Forks:
         if not edits:
             self._start_anyway.update(bound)
         own = waiting_entity(state, goal.kind, goal.key)
+        if own is not None and relies_on_healing(state, changed.state, own, happened):
+            return TrialResult(started=False)
         others = (state.pods[pod] for pod in bound - self._start_anyway if pod in state.pods)
         contested = any(state.entity_of(pod) is not own for pod in others)
         return TrialResult(evicted is not None, evicted or (), contested, changed.line or 0)

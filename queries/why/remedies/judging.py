@@ -11,9 +11,12 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.checks.scheduling.withheld_preemption import PAUSED
 from ganger.queries.why.trial.deadlines import interrupted_by
+from ganger.queries.why.trial.setbacks import relies_on_healing
 
 _RIVALS_FIRST: Final = ("other waiting jobs can take the free nodes first",)
+_UNRELIABLE: Final = ("it would need a node that has refused Pods, or the capacity of a stuck Pod",)
 
 
 def tested(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:
@@ -23,7 +26,7 @@ def tested(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: Sear
         if (after := case.after(remedy.edits)) is None:
             return remedy
         remedy = _with_victims(judged(remedy, left_in(after, findings)), case, after)
-        return among_rivals(remedy, after)
+        return among_rivals(_if_nothing_heals(remedy, case, after), after)
 
 
 def left_in(after: Case, before: Sequence[Finding]) -> list[Finding]:
@@ -41,7 +44,7 @@ def judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
 
     No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
     """
-    blocking = [each for each in left if each.needs_change]
+    blocking = [each for each in left if each.needs_change or each.code == PAUSED]
     remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
     return replace(remedy, proved=not (blocking or any(map(doubts_placement, left))), remains=remains)
 
@@ -50,6 +53,21 @@ def doubts_placement(finding: Finding) -> bool:
     """Whether `finding` says that ganger cannot tell if the Pods get nodes."""
     is_unknown = finding.status is Effect.UNKNOWN and not finding.is_about_unread
     return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == "queue.notJudged")
+
+
+def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:
+    """`remedy` is not enough if the job then needs a node that refuses it, or the room of a stuck Pod."""
+    setbacks = case.state.gpu.setbacks
+    if not (remedy.proved and (setbacks.stuck or setbacks.refusals or setbacks.device_errors)):
+        return remedy
+    from ganger.queries.why.case.planned_pods import planned
+
+    if (plan := planned(after)).entity is None or plan.entity.gate is not None:
+        return remedy
+    bindings = plan.trial.decide(plan.entity).bindings
+    if relies_on_healing(case.state, plan.trial.state, plan.entity, bindings):
+        return replace(remedy, proved=False, remains=_UNRELIABLE)
+    return remedy
 
 
 def among_rivals(remedy: Remedy, after: Case) -> Remedy:

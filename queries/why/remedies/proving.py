@@ -26,6 +26,9 @@ _OF_QUOTA: Final = (
 )
 """The causes before the scheduling stage that more quota or more nodes can lift."""
 
+_NOT_BY_ROOM: Final = ("scheduling.wouldNotBind", "scheduling.neededMember", "scheduling.memberStuck")
+"""The causes that more room does not lift. A Trial would start the job in spite of them."""
+
 _MORE: Final = frozenset(("raiseQuota", "addNodes"))
 
 
@@ -83,15 +86,22 @@ class _RemedyTests:
         ]
         findings = self._with_quota_and_nodes(findings)
         index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
-        if index is not None:
+        if index is not None and not self._waits_for_stuck_member():
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
             possible = filter(None, (within_its_queue(self._case, each) for each in self._searched()))
             found = (each for each in possible if (each.kind, each.subjects) not in known)
             findings[index] = replace(findings[index], remedies=(*findings[index].remedies, *found))
         findings = list(map(self._with_side_effects, findings))
-        if lacks_other_namespaces(self._case.state, for_certain=True):  # their Pods may have the room
+        # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
+        is_unsure = self._case.unit is not None and self._case.unit.reported.names_avoided_nodes
+        if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
             findings = list(map(_without_proof, findings))
         return Remedied(findings, tuple(self._not_tried))
+
+    def _waits_for_stuck_member(self) -> bool:
+        """A Trial would make the replacement for which its controller may wait."""
+        is_stuck = any(each.code == "scheduling.memberStuck" for each in self._findings)
+        return is_stuck and bool(self._case.job.missing)
 
     def _with_quota_and_nodes(self, findings: list[Finding]) -> list[Finding]:
         """If the job lacks quota, and no raise that a check has proposed is enough by itself.
@@ -199,4 +209,6 @@ def _without_proof(finding: Finding) -> Finding:
 def _is_for_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == ("scheduling.minimum", Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
+    if finding.code in _NOT_BY_ROOM:
+        return False
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.is_blocking)

@@ -30,12 +30,14 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.scheduling.cycle import decide, decide_for, next_due
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.state.gpu.stuck import newly_stuck
 from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.queries.why.trial.deadlines import interrupted_by
 from ganger.queries.why.trial.hopeless import Demands, HopelessEntities
+from ganger.queries.why.trial.setbacks import prolong_setbacks
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -135,6 +137,7 @@ class Trial:
         """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
 
         Without `run_times`, no Pod ends by itself. So nothing starts only because another Pod has finished.
+        No stuck Pod ends, and no avoided node opens.
         Nodes and controllers act before the scheduler, as in the worker. What plainly has no room is not
         tried, so the State has no findings about it afterwards. Raises CutOff.
         """
@@ -153,7 +156,10 @@ class Trial:
         from ganger.worker.loop import earliest
 
         state, end, self.line = self.state, self.now + LONGEST, None
-        changing = starting_or_ending(state.pods.values())
+        self._append(newly_stuck(state, self.now))
+        prolong_setbacks(state, self.now, end + 1)
+        stuck = state.gpu.setbacks.stuck
+        changing = [key for key in starting_or_ending(state.pods.values()) if key not in stuck]
         for key in () if run_times else changing:
             _run_on(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)

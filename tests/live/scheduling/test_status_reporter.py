@@ -13,7 +13,15 @@ from ganger.domain.explaining.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULE
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import BindingCompleted, BindingFailed, SchedulerConfigured
+from ganger.domain.log.events import (
+    BindingCompleted,
+    BindingFailed,
+    HoldPaused,
+    NodeRefused,
+    PodStuck,
+    PreemptionPaused,
+    SchedulerConfigured,
+)
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.live.recording.progress import RecorderProgress
@@ -415,6 +423,30 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
     assert measured("ganger_holding_gangs", purpose="longWait") == 1
     assert measured("ganger_holding_gangs", purpose="lostMember") == 0
     assert measured("ganger_policy_info", policy="gpu") == 1
+
+
+def test_each_setback_is_an_event_on_the_pod(world):
+    _under_gpu(world)
+    leaving = _pod("ml/old", 8, nodeName="n")
+    leaving["metadata"] |= {"deletionTimestamp": "2026-01-01T00:00:00Z", "deletionGracePeriodSeconds": 30}
+    world.put(leaving, _pod("ml/p", 8))
+    world.decide()
+    world.settle()
+    old, waiting = (world.cluster.state.pods[f"ml/{name}"] for name in ("old", "p"))
+    pause = {"entity": waiting.subject, "until": world.now + 60 * SECOND}
+    world.commit(
+        [PodStuck(node="n", pod=old.key, uid=old.uid), PreemptionPaused(**pause), HoldPaused(**pause)]
+    )
+    world.commit([NodeRefused(node="n", pod=waiting.key, uid=waiting.uid, reason="BindingRefused")])
+    world.settle()
+    for name, reason, words in (
+        ("old", "PodStuck", "This Pod is stuck in Terminating on n"),
+        ("p", "NodeAvoided", "This Pod may not be bound to n; its job now avoids that node"),
+        ("p", "PreemptionPaused", "its preemption is paused until"),
+        ("p", "HoldPaused", "it reserves no nodes until"),
+    ):
+        (note,) = world.notes(name, reason)
+        assert words in note
 
 
 def test_a_pod_that_is_refused_beside_held_room_says_so(world):

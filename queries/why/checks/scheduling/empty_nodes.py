@@ -6,6 +6,8 @@ selectors only. So too few places prove that the job cannot fit, while an attemp
 
 from collections.abc import Sequence
 
+from ganger.domain.scheduling.gpu.rack import key_of_affinity
+from ganger.domain.state.gpu.minimum import needed_members
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
@@ -17,7 +19,14 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
     if group is None or group.kind != POD_GROUP or group.parent is not None:
         return _lacks_places(state, pods, 1, ())
     bound = [state.pods[key] for key in state.members_of(group.key).bound]
-    return _lacks_places(state, pods, max(group.min_count - len(bound), 1), bound, group.topology_key)
+    key = group.topology_key
+    if state.policy is not None:
+        key = key or key_of_affinity(state, group)
+        needed = needed_members(state, group)
+        own = [pod for pod in pods if pod.key in needed]
+        if _lacks_places(state, own, len(own), bound):
+            return True
+    return _lacks_places(state, pods, max(group.min_count - len(bound), 1), bound, key)
 
 
 def ends_one_by_one(case: Case) -> bool:

@@ -19,21 +19,43 @@ from ganger.queries.why.checks.scheduling.placement_words import its_pods
 
 
 class FitsOrNotJudged(Check):
-    codes = ("scheduling.fitsNow", "scheduling.fits", "scheduling.nodesChosen", "scheduling.notJudged")
+    codes = (
+        "scheduling.fitsNow",
+        "scheduling.fits",
+        "scheduling.nodesChosen",
+        "scheduling.notJudged",
+        "scheduling.neededMember",
+    )
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
         if unit is None or unit.is_logged or is_with_binder(case):
             return
-        if unit.standing is Standing.FITS:
+        if unit.lacks_needed_member:
+            yield _lacks_needed_member(unit)
+        elif unit.standing is Standing.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
             is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
-            if not (is_untried or unit.reported.names_held_room or is_blocked_by_gang_queue(case)):
+            if not (is_untried or unit.reported.names_own_rule or is_blocked_by_gang_queue(case)):
                 yield _fits(case, unit)
         elif unit.standing is Standing.UNKNOWN and unit.dry_run.unread is not None:
             yield _cannot_tell(case, unit, unit.dry_run.unread)
         elif unit.standing is Standing.REFUSED and (doubt := _doubt_of_refusal(unit)) is not None:
             yield _cannot_tell(case, unit, doubt)
+
+
+def _lacks_needed_member(unit: SchedulingUnit) -> Finding:
+    return Finding(
+        code="scheduling.neededMember",
+        status=Effect.BLOCKS,
+        summary=("a member that belongs to its minimum is missing or does not fit",),
+        clauses=(
+            ("under the policy gpu, no other member can replace the head, index 0 or the minimum of a task",),
+            ("`ganger why` on the store of ganger schedule names that member",),
+        ),
+        said=unit.reported.said,
+        is_used_by_others=None,
+    )
 
 
 def _fits(case: Case, unit: SchedulingUnit) -> Finding:

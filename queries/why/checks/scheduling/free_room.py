@@ -38,6 +38,10 @@ class FreeRoom:
             for resource, amount in ((PODS, 1), *pod.spec.shape.requests):
                 self.give(str(pod.node), resource, -times * int(amount))
 
+    def leave_out(self, nodes: Iterable[str]) -> None:
+        """Let no Pod fit on `nodes`."""
+        self._of(PODS)[[self._rows[node] for node in nodes]] = 0
+
     def places(self, pods: Iterable[Pod], only: str | None = None) -> int:
         """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
         return sum(min(int(fits.sum()), count) for fits, count in self._fits(pods, only))

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from ganger.domain.explaining.avoided_nodes import avoided_nodes, leave_out_avoided
 from ganger.domain.explaining.proofs.demand import branch_for
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -21,6 +22,7 @@ from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -83,7 +85,7 @@ def _in_an_earlier_log(case: Case) -> Iterator[Finding]:
     state, entity = case.state, refused_entity(case)
     if entity is None or not has_unlogged_holds(case):
         return
-    if _fits(state, entity, usage_with_nominated(state, entity.priority, members_of(state, entity))):
+    if fits_in(state, entity, usage_with_nominated(state, entity.priority, members_of(state, entity))):
         yield Finding(
             code=KeptOff.codes[0],
             status=Effect.UNKNOWN,
@@ -126,12 +128,27 @@ def is_kept_off(case: Case) -> bool:
     if entity is None or not case.once(_taken):
         return False
     pods = members_of(state, entity)
-    return _fits(state, entity, usage_with_nominated(state, entity.priority, pods)) and not _fits(
+    return fits_in(state, entity, usage_without_reservations(case, entity)) and not fits_in(
         state, entity, policy_of(state).room_for(entity, pods, case.now)
     )
 
 
-def _fits(state: State, entity: Entity, usage: NodeUsage) -> bool:
+def avoided_by(case: Case) -> dict[str, Refusal | DeviceErrors]:
+    """The nodes that count as full for the refused job, because they have refused Pods."""
+    entity = refused_entity(case)
+    return (
+        {} if entity is None else avoided_nodes(case.state, entity, case.state.pending_of(entity), case.now)
+    )
+
+
+def usage_without_reservations(case: Case, entity: Entity) -> NodeUsage:
+    """The node usage for `entity` if nothing were reserved. Avoided nodes still count as full."""
+    usage = usage_with_nominated(case.state, entity.priority, members_of(case.state, entity))
+    leave_out_avoided(usage, case.once(avoided_by))
+    return usage
+
+
+def fits_in(state: State, entity: Entity, usage: NodeUsage) -> bool:
     if entity.is_pod:
         return all(place(usage, shape, 1) for _, shape in shaped(state, members_of(state, entity)))
     outcome = run_tree(branch_for(state, entity), usage, lean=state.config.siblings == "lean")
@@ -145,7 +162,7 @@ def _taken(case: Case) -> list[tuple[Reservation, list[str]]]:
         return []
     pods = members_of(state, entity)
     without, beside = (
-        usage_with_nominated(state, entity.priority, pods),
+        usage_without_reservations(case, entity),
         policy_of(state).room_for(entity, pods, case.now),
     )
     fewer: set[str] = set()

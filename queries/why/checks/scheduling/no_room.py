@@ -16,12 +16,14 @@ from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.awaited.node_users import with_node_users
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.scheduling.avoided_nodes import waits_for_avoided_nodes
 from ganger.queries.why.checks.scheduling.empty_nodes import never_fits, never_fits_whole
 from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import is_kept_off
 from ganger.queries.why.checks.scheduling.other_policy import if_policy_gpu
 from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
+from ganger.queries.why.checks.scheduling.withheld_preemption import is_preemption_withheld
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
 
@@ -39,7 +41,9 @@ class NoRoom(Check):
             return
         if any(map(was_refused, unit.pods)):
             return  # there was room: the stage `binding` has the cause
-        if case.once(is_kept_off):
+        if case.once(is_kept_off) or case.once(waits_for_avoided_nodes):
+            return
+        if is_preemption_withheld(case) or unit.lacks_needed_member:
             return
         told, number = unit.analysis, _refused_pods(case, unit)
         if told.cause is not None and told.cause.resource in unit.reported.left_to_extender:
@@ -66,7 +70,7 @@ class NoRoom(Check):
             summary=summary,
             clauses=clauses,
             said=unit.reported.said,
-            agrees=None if unit.is_logged else unit.dry_run.agrees,
+            agrees=None if unit.is_logged else _agrees(unit),
             is_used_by_others=_is_used_by_others(unit, never=never),
             never=never and status is Effect.BLOCKS,
         )
@@ -75,6 +79,11 @@ class NoRoom(Check):
         found = _with_followers(unit, found)
         found = about_cause(with_domains(case, unit.pods[0], found) if unit.pods else found, told)
         yield with_node_users(case, found, case.job.pending)
+
+
+def _agrees(unit: SchedulingUnit) -> bool | None:
+    """A dry run knows no avoided nodes, so it cannot disagree with a refusal that counts them as full."""
+    return unit.dry_run.agrees or (None if unit.reported.names_avoided_nodes else unit.dry_run.agrees)
 
 
 def _for_part_of_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:

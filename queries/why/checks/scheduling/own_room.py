@@ -19,6 +19,7 @@ from ganger.domain.state.queue import Entity
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts
+from ganger.queries.why.checks.scheduling.empty_nodes import never_fits
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import (
     UNLOGGED,
@@ -102,6 +103,8 @@ def _holds_later(case: Case) -> Iterator[Finding]:
     pods = with_stand_ins(state, root, pods)
     needed = 1 if root is None or root.kind != "PodGroup" else root.min_count
     if FreeRoom(state, is_empty=True).places(pods) < min(needed, len(pods)):
+        return
+    if root is not None and never_fits(state, list(state.pending_of(entity)), root):
         return
     found = why_no_hold(state, entity, case.now)
     if has_unlogged_holds(case) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):

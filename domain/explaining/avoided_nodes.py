@@ -1,0 +1,65 @@
+"""The nodes that the policy `gpu` avoids for a job, and the words for why it does."""
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from ganger.domain.kube.times import rfc3339
+from ganger.domain.log.events import BINDING_REFUSED
+from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices
+from ganger.domain.scheduling.gpu.reservations import skipped_by
+from ganger.domain.state.gpu.refusals import DEVICE_ERROR
+from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+IS_AVOIDED = "is avoided, because it has refused Pods"
+
+
+def avoided_nodes(
+    state: State, entity: Entity, pods: Iterable[Pod], now: int
+) -> dict[str, Refusal | DeviceErrors]:
+    """The nodes that could have one of the `pods` of `entity`, but count as full at `now`.
+
+    Each has the record for which it does. A node that is closed after device errors still takes Pods that
+    request no devices.
+    """
+    setbacks = state.gpu.setbacks
+    if not (setbacks.refusals or setbacks.device_errors):
+        return {}
+    alike = list({pod.spec.shape: pod for pod in pods}.values())
+    with_devices = [pod for pod in alike if pod.spec.extended]
+    found: dict[str, Refusal | DeviceErrors] = {
+        each.node: each for each in skipped_by(state, entity, now) if _could_have_any(state, each.node, alike)
+    }
+    for node in closed_nodes(state, entity.namespace, now):
+        if _could_have_any(state, node, with_devices):
+            found[node] = setbacks.device_errors[node]
+    return dict(sorted(found.items()))
+
+
+def _could_have_any(state: State, node: str, pods: Sequence[Pod]) -> bool:
+    return any(could_have(state.nodes.facts(node), pod.spec.shape) for pod in pods)
+
+
+def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, Refusal | DeviceErrors]) -> None:
+    """Count the `avoided` nodes as full, as an attempt does."""
+    leave_out(usage, (node for node, record in avoided.items() if isinstance(record, Refusal)))
+    leave_out_devices(usage, (node for node, record in avoided.items() if isinstance(record, DeviceErrors)))
+
+
+def why_avoided(node: str, record: Refusal | DeviceErrors, now: int) -> str:
+    """Until when `node` is avoided, and why. It names no other job."""
+    if isinstance(record, Refusal):
+        return f"it skips {node} until {rfc3339(record.until_us)}: {what_refused(record)}"
+    end = rfc3339(record.until_us) if now < record.until_us else "its kubelet admits the Pod that tries it"
+    rejected = f"its kubelet rejected Pods of {len(record.jobs)} jobs ({DEVICE_ERROR})"
+    return f"{node} is closed until {end}: {rejected}"
+
+
+def what_refused(refusal: Refusal) -> str:
+    times = "" if refusal.times == 1 else f" {refusal.times} times in a row"
+    if refusal.reason == BINDING_REFUSED:
+        return f"the API server refused its binding to {refusal.node}{times}"
+    return f"the kubelet of {refusal.node} rejected its Pods{times} ({refusal.reason})"

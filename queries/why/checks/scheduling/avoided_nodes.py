@@ -1,0 +1,167 @@
+"""Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from ganger.domain.explaining.avoided_nodes import what_refused, why_avoided
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.node_names import compressed
+from ganger.domain.kube.wording import named, number_of
+from ganger.domain.log.events import BINDING_REFUSED
+from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.gpu.refusals import DEVICE_ERROR, job_of
+from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
+from ganger.domain.state.state import State
+from ganger.live.jobs.per_state import once_per_state
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit
+from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.pod_faults import advice, pods_needed
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.checks.scheduling.kept_off import (
+    avoided_by,
+    fits_in,
+    refused_entity,
+    usage_without_reservations,
+)
+from ganger.queries.why.checks.scheduling.placement_words import its_pods
+from ganger.queries.why.checks.scheduling.withheld_preemption import is_paused
+from ganger.queries.why.trial.trial import Trial
+
+_AVOIDED: Final = "scheduling.nodeAvoided"
+_REFUSES: Final = "scheduling.nodeRefuses"
+_SAID: Final = 2
+
+
+class AvoidedNodes(Check):
+    codes = (_AVOIDED, _REFUSES)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (unit := case.unit) is None:
+            return
+        if avoided := case.once(avoided_by):
+            yield _avoided(case, avoided)
+        elif unit.reported.names_avoided_nodes:
+            yield _as_reported(case, unit)
+        elif case.state.gpu.setbacks.refusals and case.forked_at is None:
+            yield from _tried_last(case)
+
+
+def waits_for_avoided_nodes(case: Case) -> bool:
+    """Whether the avoided nodes are the cause, so that the answer must not blame a lack of capacity."""
+    if (unit := case.unit) is not None and unit.reported.names_avoided_nodes:
+        return unit.starts_only_in_dry_run and not unit.reported.withholds_preemption
+    state, entity = case.state, refused_entity(case)
+    if entity is None or not (avoided := case.once(avoided_by)):
+        return False
+    # The job cannot do without these nodes.
+    if _fits_alone(case, ()) and not _fits_alone(case, avoided):
+        return True
+    # The job would start or preempt if ganger forgot the refusals.
+    forgetful = _without_refusals(state)
+    decision = Trial(case.cluster, forgetful, case.now).decide(forgetful.queue.entities[entity.name])
+    if decision.bindings or (decision.attempt.victims and not is_paused(case)):
+        return True
+    # Reservations are in its way too, but their end would not be enough.
+    free = usage_with_nominated(state, entity.priority, members_of(state, entity))
+    return fits_in(state, entity, free) and not fits_in(
+        state, entity, usage_without_reservations(case, entity)
+    )
+
+
+@once_per_state
+def _without_refusals(state: State) -> State:
+    other = state.fork()
+    setbacks = other.gpu.setbacks
+    setbacks.refusals, setbacks.device_errors, setbacks.preemptions = {}, {}, {}
+    return other
+
+
+def _avoided(case: Case, avoided: Mapping[str, Refusal | DeviceErrors]) -> Finding:
+    nodes, is_cause = list(avoided), case.once(waits_for_avoided_nodes)
+    clauses: list[Phrase] = [(why_avoided(node, avoided[node], case.now),) for node in nodes[:_SAID]]
+    if more := nodes[_SAID:]:
+        clauses.append((f"{named(compressed(more))} {number_of(len(more), 'is', 'are')} avoided too",))
+    if is_cause and any(isinstance(each, Refusal) for each in avoided.values()):
+        clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
+    which = number_of(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
+    return Finding(
+        code=_AVOIDED,
+        status=Effect.BLOCKS if is_cause else Effect.WAITS,
+        summary=_cannot_use(case, which) if is_cause else (f"it avoids {which}",),
+        clauses=tuple(clauses),
+        objects=tuple(Ref("Node", "", node) for node in nodes[:_SAID]),
+        remedies=_look_at(nodes[0], avoided[nodes[0]]),
+        is_used_by_others=_fits_alone(case, nodes),
+    )
+
+
+def _cannot_use(case: Case, which: str) -> Phrase:
+    return its_pods(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
+
+
+def _fits_alone(case: Case, without: Iterable[str]) -> bool:
+    """Whether the nodes other than `without` would have enough places if all other jobs ended."""
+    job, room = case.job, FreeRoom(case.state, is_empty=True)
+    room.take(job.bound)
+    room.leave_out(without)
+    lacking = (pods_needed(job) or 0) - len(job.bound)
+    return room.places(job.pending) >= min(max(lacking, 1), len(job.pending))
+
+
+def _look_at(node: str, record: Refusal | DeviceErrors) -> tuple[Remedy, ...]:
+    reason = record.reason if isinstance(record, Refusal) else DEVICE_ERROR
+    if reason == BINDING_REFUSED:
+        look = f"check which admission policy or webhook refuses bindings to {node}"
+        return advice(
+            "fixBinding", look, kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations")
+        )
+    what = "the devices and the device plugin" if reason == DEVICE_ERROR else "the kubelet"
+    return advice("repairNode", f"check {what} of {node}", kubectl("describe", "node", node))
+
+
+def _as_reported(case: Case, unit: SchedulingUnit) -> Finding:
+    """Without the store of `ganger schedule`, only the condition of a Pod tells of avoided nodes."""
+    is_cause, which = case.once(waits_for_avoided_nodes), "nodes that have refused Pods"
+    return Finding(
+        code=_AVOIDED,
+        status=Effect.BLOCKS if is_cause else Effect.WAITS,
+        summary=_cannot_use(case, which) if is_cause else (f"ganger schedule avoids {which}",),
+        clauses=(
+            ("a kubelet has rejected Pods, or a binding was refused, so such a node counts as full",),
+            ("`ganger why` on the store of ganger schedule names the nodes",),
+        ),
+        said=unit.reported.said if is_cause else None,
+        remedies=advice(
+            "repairNode",
+            "check the nodes that the Events NodeAvoided name",
+            kubectl("get", "events", "-A", "--field-selector", "reason=NodeAvoided"),
+        ),
+        is_used_by_others=None,
+    )
+
+
+def _tried_last(case: Case) -> Iterator[Finding]:
+    """The job skips no node, but its binding was just refused, or it waits after a refusal."""
+    state, job = case.state, case.job
+    of_job = (state.gpu.setbacks.refusals.get(name, ()) for name in {job_of(state, pod) for pod in job.pods})
+    last = max(
+        (each for found in of_job for each in found), key=lambda each: (each.at_us, each.node), default=None
+    )
+    if last is None or not (refused_entity(case) or any(map(was_refused, job.pending))):
+        return
+    yield Finding(
+        code=_REFUSES,
+        status=Effect.WAITS,
+        summary=(f"it was refused on {last.node}",),
+        clauses=((what_refused(last),), ("ganger tries that node only if no other node has room",)),
+        objects=(Ref("Node", "", last.node),),
+        remedies=_look_at(last.node, last),
+    )
+
+
+CHECK = AvoidedNodes()

@@ -1,0 +1,55 @@
+"""What has gone wrong under the policy `gpu` must not heal by itself while a remedy is tested.
+
+On a copy, every kubelet stops every Pod and admits every Pod, and a pause is over in no time. A remedy would
+then seem to be enough although it relies on a stuck Pod ending, or on a node that refuses the job.
+"""
+
+from collections.abc import Iterable
+
+from msgspec.structs import replace
+
+from ganger.domain.log.events import Payload, PodAssumed, PodBound
+from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
+from ganger.domain.state.gpu.refusals import closes_to
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+
+
+def prolong_setbacks(state: State, now: int, end: int) -> None:
+    """Let the skips, closures and pauses of preemption that are in force at `now` last until `end`."""
+    setbacks = state.gpu.setbacks
+
+    def prolonged(until: int) -> int:
+        return max(until, end) if now < until else until
+
+    for job, refusals in setbacks.refusals.items():
+        setbacks.refusals[job] = tuple(replace(each, until_us=prolonged(each.until_us)) for each in refusals)
+    for node, errors in setbacks.device_errors.items():
+        setbacks.device_errors[node] = replace(errors, until_us=prolonged(errors.until_us))
+    for name, pause in setbacks.preemptions.items():
+        setbacks.preemptions[name] = replace(pause, until_us=prolonged(pause.until_us))
+
+
+def relies_on_healing(before: State, after: State, entity: Entity, happened: Iterable[Payload]) -> bool:
+    """Whether a Pod of `entity` got a node that refuses it, or one from which a stuck Pod has vanished.
+
+    `before` is the cluster as it is, and `after` its copy. An edit that deletes a job removes all its Pods.
+    """
+    setbacks = before.gpu.setbacks
+    own = before.queue.entities.get(entity.name)
+    refusals = setbacks.refusals.get(entity.name, ()) if own is None else refusals_of(before, own)
+    unreliable = {each.node for each in refusals}
+    unreliable.update(
+        str(before.pods[key].node) for key in setbacks.stuck if key not in after.gpu.terminating
+    )
+    closed = {node for node, errors in setbacks.device_errors.items() if closes_to(errors, entity.namespace)}
+    if not (unreliable or closed):
+        return False
+    placed = (
+        (after.pods.get(each.pod), each.node) for each in happened if isinstance(each, PodBound | PodAssumed)
+    )
+    return any(
+        node in unreliable or (node in closed and pod.spec.extended)
+        for pod, node in placed
+        if pod is not None and after.entity_name(pod) == entity.name
+    )

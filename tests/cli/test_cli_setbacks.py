@@ -1,0 +1,60 @@
+"""The history and the page of a job tell what has gone wrong under the policy gpu."""
+
+import pytest
+
+from failing_cluster.kubelets import Fault
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import HoldPaused
+from ganger.store.log import EventLog
+from support.commands.cli_world import open_new_store
+from support.running.api_world import Api
+from support.running.staged_failures import StagedFailures
+
+
+def stuck(log):
+    return StagedFailures(log, 2).submit("red/train", 2).break_node("n1", Fault.DIES).run(330)
+
+
+def rejected(log):
+    return StagedFailures(log, 2).submit("blue/b").break_node("n1", Fault.REJECTS).submit("red/train").run(40)
+
+
+def denied(log):
+    return StagedFailures(log, 2).break_node("n1", Fault.DENIED).submit("red/train", 2).run(20)
+
+
+def refilled(log):
+    cluster = StagedFailures(log, 2).break_node("n0", Fault.REFILLED)
+    return cluster.submit("red/train", 2, priority=10).run(140)
+
+
+def passed(log):
+    cluster = StagedFailures(log, 2).submit("blue/b").submit("red/train", 2)
+    cluster.world.commit([HoldPaused(entity="PodGroup/red/train", until=cluster.objects.now + 60 * SECOND)])
+    return cluster
+
+
+@pytest.mark.parametrize(
+    ("stage", "words"),
+    [
+        (stuck, "is stuck in Terminating on n1: the node is unreachable"),
+        (
+            rejected,
+            "was rejected by the kubelet of n1 (UnexpectedAdmissionError); its job now avoids that node",
+        ),
+        (denied, "may not be bound to n1"),
+        (refilled, "its preemption is paused until 2026-01-01T00:0"),
+        (passed, "it reserves no nodes until 2026-01-01T00:01:00Z"),
+    ],
+)
+def test_the_history_and_the_page_of_the_job(ganger, folder, stage, words):
+    store = open_new_store(folder / "ganger.db")
+    try:
+        stage(EventLog(store, "default"))
+        for more in ((), ("--story",)):
+            said = ganger("history", "job/train", "-n", "red", *more)
+            assert (said.code, words in " ".join(said.out.split())) == (0, True)
+            assert "of type NodeRefused" not in said.out
+        assert Api(store).client.get("/ui/namespaces/red/jobs/train").status_code == 200
+    finally:
+        store.close()

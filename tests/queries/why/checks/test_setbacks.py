@@ -1,0 +1,319 @@
+"""What `why` says under the policy gpu of avoided nodes, stuck Pods, paused preemptions and heads."""
+
+import pytest
+
+from failing_cluster.kubelets import Fault
+from failing_cluster.objects import DAY, HOUR
+from failing_cluster.run import Run
+from ganger.cli.text.short_answer import USUAL_LINES
+from ganger.cli.text.why import render_why
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube import messages
+from ganger.domain.kube.kinds import kind_named
+from ganger.domain.state.gpu.minimum import TASK_LABEL
+from ganger.domain.state.stored_manifests import TASK_MINIMUMS
+from ganger.queries.why.question import why, why_job
+from ganger.store.log import EventLog
+from ganger.testing.manifests import group, node, pod
+from support.objects.build import START
+from support.objects.devices import gpus, pool, resource
+from support.objects.gpu_cluster import GpuCluster, job, nodes
+from support.questions.asking import answer, in_log
+from support.running.observed import refused
+from support.running.staged_failures import StagedFailures
+
+
+@pytest.fixture
+def staged(sqlite_store):
+    return lambda count, **policy: StagedFailures(EventLog(sqlite_store, "real"), count, **policy)
+
+
+@pytest.fixture
+def simulated(sqlite_store):
+    def ask(memory, subject, level=1):
+        kind, name = subject.split("/")
+        cluster = in_log(memory, EventLog(sqlite_store, "simulated"))
+        return short(why(cluster, kind_named(kind), f"default/{name}", level=level, budget=SearchBudget(200)))
+
+    return ask
+
+
+def ask(cluster, key="red/train", **how):
+    return short(why_job(cluster.world.cluster, Ref.of(f"Job/{key}"), budget=SearchBudget(200), **how))
+
+
+def short(told):
+    text = render_why(told).plain
+    assert len(text.splitlines()) <= USUAL_LINES
+    assert "--force" not in text
+    return told
+
+
+def texts(told):
+    found = (each for each in told.findings if not each.is_about_unread)
+    return {each.code.removeprefix("scheduling."): each.text for each in found}
+
+
+def proved(told):
+    return {each.change for each in told.would_help if each.proved}
+
+
+def untested(told):
+    return {each.change for each in told.would_help if not each.proved}
+
+
+def close(cluster, name):
+    """Three jobs of two other namespaces get device errors on the node, which is the first with room."""
+    cluster.break_node(name, Fault.REJECTS)
+    for key in ("blue/secret-a", "green/secret-b", "green/secret-c"):
+        cluster.submit(key).delete(key)
+    return cluster
+
+
+# Avoided nodes
+
+
+@pytest.mark.parametrize(
+    ("fault", "seconds", "reason", "step"),
+    [
+        pytest.param(
+            Fault.REJECTS,
+            40,
+            "the kubelet of n1 rejected its Pods 2 times in a row (UnexpectedAdmissionError)",
+            "check the devices and the device plugin of n1",
+            id="kubelet",
+        ),
+        pytest.param(
+            Fault.DENIED,
+            100,
+            "the API server refused its binding to n1",
+            "check which admission policy or webhook refuses bindings to n1",
+            id="binding",
+        ),
+    ],
+)
+def test_a_job_is_told_which_node_it_skips(staged, fault, seconds, reason, step):
+    cluster = staged(2).submit("blue/other").break_node("n1", fault).submit("red/train").run(seconds)
+    told = ask(cluster, level=3)
+    assert list(texts(told)) == ["nodeAvoided", "holdsLater"]
+    assert "it skips n1 until 2026-01-01T00:0" in told.findings[0].text
+    assert reason in told.findings[0].text
+    assert told.outlook == "waiting"
+    assert step in untested(told)
+    assert {"add a node like n0", "delete Job blue/other"} <= proved(told)
+    (domain,) = node_map(cluster.world.state, ask(cluster)).domains
+    assert [each.finding for each in domain.nodes] == ["full", "ruledOut"]
+
+
+def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
+    cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
+    told = ask(cluster, level=3, sees=Audience.tenant("red").sees)
+    assert told.findings[0].text == (
+        "its Pod cannot use a node that has refused Pods: n1 is closed until 2026-01-01T00:01:00Z: "
+        "its kubelet rejected Pods of 3 jobs (UnexpectedAdmissionError)"
+    )
+    assert "secret" not in render_why(told, level=3).plain
+
+
+@pytest.mark.parametrize(
+    ("size", "headline"),
+    [
+        pytest.param(2, "nodeAvoided", id="needs the node"),
+        pytest.param(3, "resources", id="too large anyway"),
+    ],
+)
+def test_waiting_does_not_help_a_gang_that_needs_the_closed_node(staged, size, headline):
+    told = ask(close(staged(2).submit("blue/other"), "n1").submit("red/train", size))
+    assert (next(iter(texts(told))), told.outlook) == (headline, "stuck")
+    assert "n1 is closed" in texts(told)["nodeAvoided"]
+    assert not any(each.startswith("delete") for each in proved(told))
+
+
+def test_a_skipped_node_does_not_lack_pod_slots(staged):
+    cluster = staged(3).submit("blue/other").break_node("n1", Fault.DENIED).submit("blue/more").run(30)
+    cluster.submit("red/train", gpus=4).run(100)
+    pinned = pod("pinned", gpu=8, node="n1", schedulerName="default-scheduler", priority=0)
+    cluster.world.server.put(pinned | {"status": {"phase": "Running"}})
+    cluster.world.settle()
+    told = ask(cluster)
+    assert list(texts(told))[:2] == ["resources", "nodeAvoided"]
+    assert "pods" not in texts(told)["resources"]
+    assert not any("slots" in each for each in untested(told))
+
+
+def test_a_job_that_needs_the_refusing_node_is_told_of_that_node(staged):
+    told = ask(staged(1).break_node("n0", Fault.DENIED).submit("red/train").run(100))
+    assert "the API server refused its binding to n0" in told.findings[0].text
+    assert told.findings[0].code == "scheduling.nodeRefuses"
+    assert not any(each.startswith("delete") for each in proved(told))
+
+
+# Withheld preemptions
+
+
+def test_a_paused_preemption_says_until_when(staged):
+    cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train", priority=10).run(140)
+    told = ask(cluster, level=3)
+    assert told.findings[0].text.startswith(
+        "its preemption is paused until 2026-01-01T00:04:00Z: it has evicted Pods, but lost the freed"
+    )
+    assert "resources" not in texts(told)
+    assert "add a node like n0" in proved(told)
+    assert not any(each.evicts for each in told.would_help)
+
+
+def test_a_preemption_that_would_be_in_vain_names_the_claim(staged):
+    world = staged(0).world
+    for manifest in (
+        node("n1", cpu="1"),
+        resource("DeviceClass", "gpu", extendedResourceName="nvidia.com/gpu"),
+        pool(gpus(1)),
+    ):
+        world.server.put(manifest)
+    world.add_pod("low", {"priority": 0})
+    world.settle()
+    world.server.put(pod("high", cpu="1", gpu=1, priority=10, schedulerName="ganger"))
+    world.settle()
+    told = short(why(world.cluster, kind_named("Pod"), "default/high", budget=SearchBudget(200)))
+    assert next(iter(texts(told))) == "wouldNotBind"
+    assert "ganger" in told.findings[0].clauses[0]
+    assert (told.outlook, proved(told)) == ("stuck", set())
+    assert untested(told)
+
+
+# Stuck Pods
+
+
+@pytest.mark.parametrize(
+    ("fault", "priority", "seconds", "reason"),
+    [
+        pytest.param(Fault.HANGS, 10, 150, "has not ended within the grace period", id="its victim hangs"),
+        pytest.param(
+            Fault.DIES, 0, 300, "has not ended: the node is unreachable", id="at once on a dead node"
+        ),
+    ],
+)
+def test_a_stuck_pod_in_the_way_is_the_cause(staged, fault, priority, seconds, reason):
+    cluster = staged(1).submit("blue/old", replaces_terminating=False).break_node("n0", fault)
+    told = ask(cluster.submit("red/train", priority=priority).run(seconds))
+    assert told.findings[0].code == "scheduling.heldByTerminating"
+    assert f"Pod blue/old-0-1 on n0 {reason}" in told.findings[0].text
+    assert {each.kind for each in told.would_help if each.proved} == {"addNodes"}
+    hidden = ask(cluster, level=3, sees=Audience.tenant("red").sees)
+    assert "blue" not in render_why(hidden, level=3).plain
+
+
+def test_no_tested_remedy_deletes_a_job_whose_pod_is_stuck(staged):
+    cluster = staged(2).submit("blue/old", 2, replaces_terminating=False).break_node("n1", Fault.HANGS)
+    stuck = next(each.key for each in cluster.objects.on_nodes() if each.node == "n1")
+    cluster.world.server.delete_pod(stuck)
+    told = ask(cluster.run(150).submit("red/train", 2))
+    assert proved(told)
+    assert not any(each.startswith("delete") for each in proved(told))
+
+
+@pytest.mark.parametrize(("seconds", "status"), [(300, "waits"), (1000, "blocks")])
+def test_a_stuck_member_that_is_not_replaced_is_the_cause(staged, seconds, status):
+    cluster = staged(3).submit("red/train", 2, replaces_terminating=False).break_node("n1", Fault.DIES)
+    told = ask(cluster.run(seconds))
+    assert (told.findings[0].code, told.findings[0].status) == ("scheduling.memberStuck", status)
+    assert "its controller has not replaced it" in told.findings[0].text
+    assert [each.kind for each in told.would_help] == ["repairNode"]
+
+
+@pytest.mark.parametrize(("count", "is_told"), [(2, True), (3, False)])
+def test_a_stuck_member_is_told_until_its_replacement_runs(staged, count, is_told):
+    told = ask(staged(count).submit("red/train", 2).break_node("n1", Fault.DIES).run(330))
+    assert ("memberStuck" in texts(told)) is is_told
+    assert told.started is not is_told
+
+
+def test_a_simulated_cluster_has_stuck_pods_too(simulated):
+    cluster = GpuCluster(*nodes(1)).submit(job("old", 8, terminationGracePeriodSeconds=3600))
+    unreachable = {"key": "node.kubernetes.io/unreachable", "effect": "NoSchedule"}
+    cluster.submit([{**nodes(1)[0], "spec": {"taints": [unreachable]}}]).delete("Pod", "default/old")
+    told = simulated(cluster.run(1).submit(job("new", 8)), "Pod/new")
+    assert "Pod default/old on n0 has not ended: the node is unreachable" in texts(told)["heldByTerminating"]
+    assert not any(each.commands for each in told.would_help if not each.proved)
+
+
+# Members that are not alike
+
+
+def test_a_head_that_does_not_fit_is_named_although_enough_workers_fit(simulated):
+    workers = [pod(f"worker-{number}", gpu=1, group="g") for number in range(2)]
+    cluster = GpuCluster(*nodes(2)).submit([group("g", 2), *workers, pod("head", cpu="100", group="g")])
+    told = simulated(cluster, "PodGroup/g", level=3)
+    assert list(texts(told)) == ["resources"]
+    assert "even if all other jobs end: head belongs to the minimum" in told.findings[0].text
+    assert not told.missed
+
+
+def test_a_task_that_lacks_pods_is_named(simulated):
+    minimums = [{"task": task, "count": 1} for task in ("master", "worker")]
+    workers = [pod(f"w{number}", gpu=1, group="g", labels={TASK_LABEL: "worker"}) for number in range(2)]
+    cluster = GpuCluster(*nodes(2)).submit([group("g", 2, **{TASK_MINIMUMS: minimums}), *workers])
+    assert texts(simulated(cluster, "PodGroup/g")) == {
+        "minimum": "it has too few Pods: task master has 0 Pods, minTaskMember asks for 1"
+    }
+
+
+@pytest.mark.parametrize(("size", "outlook"), [(2, "waiting"), (3, "stuck")])
+def test_affinity_among_members_is_told_as_one_rack(simulated, size, outlook):
+    term = {"labelSelector": {"matchLabels": {"app": "g"}}, "topologyKey": "rack"}
+    affinity = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    cluster = GpuCluster(*nodes(4, per_rack=2)).submit(job("a", 1, node="n0"), job("b", 1, node="n2"))
+    told = simulated(
+        cluster.submit(job("g", 8, size, labels={"app": "g"}, affinity=affinity)), "PodGroup/g", 3
+    )
+    assert "the required Pod affinity among its members keeps them in one rack" in texts(told)["topology"]
+    assert (told.outlook, told.missed) == (outlook, ())
+
+
+# Without the store of `ganger schedule`
+
+
+@pytest.mark.parametrize("others", [[], [pod("low", gpu=8, node="n1", priority=0)]], ids=["room", "victims"])
+@pytest.mark.parametrize(
+    ("said", "code"),
+    [
+        (messages.AVOIDED_NODES_MESSAGE, "nodeAvoided"),
+        (f"preemption: {messages.preemption_paused('2026-01-01T00:02:00Z')}", "preemptionPaused"),
+        (f"preemption: {messages.preemption_in_vain('ResourceClaim a.b/c is odd')}", "wouldNotBind"),
+        (messages.NEEDED_MEMBER, "neededMember"),
+        ("waiting for the minTaskMember pods of each task to appear in scheduling queue", "neededMember"),
+    ],
+)
+def test_a_dry_run_does_not_contradict_the_condition(others, said, code):
+    waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
+    message = f"0/1 nodes are available: 1 Insufficient nvidia.com/gpu. {said}"
+    told = short(answer([node("n1", gpu=8), *others, refused(waiting, message)], "Pod/default/p", forks=50))
+    assert list(texts(told)) == [code]
+    assert (told.verdict, told.findings[0].agrees) == ("Unschedulable", None)
+    assert untested(told)
+    assert code == "preemptionPaused" or not proved(told)
+
+
+# Any failure
+
+
+@pytest.mark.parametrize("seed", [3, 5, 6])
+def test_no_job_of_a_failing_cluster_is_said_to_fit_while_it_waits(sqlite_store, seed):
+    run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()
+    world = run.world
+    while (now := run.objects.now) < START + 4 * DAY:
+        run._step()
+        for key, each in run.jobs.jobs.items():
+            if each.runs_since is not None or now < asked_at.get(key, 0) + 3 * HOUR:
+                continue
+            asked_at[key] = now
+            found = texts(told := why_job(world.cluster, Ref.of(f"Job/{key}")))
+            assert found or told.started, run.description()  # a Pod on a dead node seems to run for a while
+            assert not {"fits", "fitsNow", "nothingFound", "controller.nothingFound"} & found.keys()
+            if not codes.issuperset(found):  # remedies take long, so each cause gets them once
+                codes.update(found)
+                assert ask(run, key, level=2).would_help, run.description()
+        world.clock.advance_to(run._next_time())
+    assert codes
