@@ -148,6 +148,31 @@ CASES = [
         id="NodesHeld",
     ),
     pytest.param(ev.NodesHeld(entity=POD), POD, "no longer reserves nodes", id="a hold ends"),
+    pytest.param(
+        ev.HoldPaused(entity=POD, until=START),
+        POD,
+        "keeps losing its reserved nodes to higher priorities; "
+        "it reserves no nodes until 2026-01-01T00:00:00Z",
+        id="HoldPaused",
+    ),
+    pytest.param(
+        ev.PreemptionPaused(entity=POD, until=START),
+        POD,
+        "has lost the capacity that its victims freed; its preemption is paused until 2026-01-01T00:00:00Z",
+        id="PreemptionPaused",
+    ),
+    pytest.param(
+        ev.PodStuck(pod="default/a", uid="u", node="n1", unreachable=True),
+        POD,
+        "is stuck in Terminating on n1: the node is unreachable; ganger no longer waits for its resources",
+        id="PodStuck",
+    ),
+    pytest.param(
+        ev.NodeRefused(pod="default/a", uid="u", node="n1", reason=ev.BINDING_REFUSED),
+        POD,
+        "may not be bound to n1; its job now avoids that node and tries other nodes first",
+        id="NodeRefused",
+    ),
     pytest.param(ev.PodPlaced(pod="default/a", uid="u", node="n1"), POD, "bound to n1", id="PodPlaced"),
     pytest.param(refused(POD), POD, "volcano says: Unschedulable: no room", id="VerdictObserved"),
     pytest.param(

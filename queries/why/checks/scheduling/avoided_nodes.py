@@ -1,6 +1,6 @@
 """Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from ganger.domain.explaining.avoided_nodes import what_refused, why_avoided
@@ -20,8 +20,8 @@ from ganger.live.jobs.per_state import once_per_state
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice, pods_needed
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.checks.pod_faults import advice
+from ganger.queries.why.checks.scheduling.empty_nodes import fits_alone
 from ganger.queries.why.checks.scheduling.kept_off import (
     avoided_by,
     fits_in,
@@ -59,7 +59,7 @@ def waits_for_avoided_nodes(case: Case) -> bool:
     if entity is None or not (avoided := case.once(avoided_by)):
         return False
     # The job cannot do without these nodes.
-    if _fits_alone(case, ()) and not _fits_alone(case, avoided):
+    if fits_alone(case) and not fits_alone(case, avoided):
         return True
     # The job would start or preempt if ganger forgot the refusals.
     forgetful = _without_refusals(state)
@@ -96,21 +96,12 @@ def _avoided(case: Case, avoided: Mapping[str, Refusal | DeviceErrors]) -> Findi
         clauses=tuple(clauses),
         objects=tuple(Ref("Node", "", node) for node in nodes[:_SAID]),
         remedies=_look_at(nodes[0], avoided[nodes[0]]),
-        is_used_by_others=_fits_alone(case, nodes),
+        is_used_by_others=fits_alone(case, nodes),
     )
 
 
 def _cannot_use(case: Case, which: str) -> Phrase:
     return its_pods(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
-
-
-def _fits_alone(case: Case, without: Iterable[str]) -> bool:
-    """Whether the nodes other than `without` would have enough places if all other jobs ended."""
-    job, room = case.job, FreeRoom(case.state, is_empty=True)
-    room.take(job.bound)
-    room.leave_out(without)
-    lacking = (pods_needed(job) or 0) - len(job.bound)
-    return room.places(job.pending) >= min(max(lacking, 1), len(job.pending))
 
 
 def _look_at(node: str, record: Refusal | DeviceErrors) -> tuple[Remedy, ...]:

@@ -4,13 +4,14 @@ The places on empty nodes are an upper bound: each shape of Pod is counted alone
 selectors only. So too few places prove that the job cannot fit, while an attempt that fails proves nothing.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.state.gpu.minimum import needed_members
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.pod_faults import pods_needed
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 
 
@@ -42,6 +43,17 @@ def never_fits_whole(case: Case) -> bool:
         return False
     bound = [pod for pod in job.bound if pod.deletion is None]
     return _lacks_places(case.state, job.pending, job.needed - len(bound), bound)
+
+
+def fits_alone(case: Case, without: Iterable[str] = ()) -> bool:
+    """Whether the nodes other than `without` have enough places if only stuck Pods of other jobs stay."""
+    state, job, room = case.state, case.job, FreeRoom(case.state, is_empty=True)
+    stuck = state.gpu.setbacks.stuck
+    working = [pod for pod in job.bound if pod.key not in stuck]
+    room.take([*working, *map(state.pods.__getitem__, stuck)])
+    room.leave_out(without)
+    lacking = (pods_needed(job) or 0) - len(working)
+    return room.places(job.pending) >= min(max(lacking, 1), len(job.pending))
 
 
 def _lacks_places(

@@ -17,6 +17,7 @@ from ganger.live.jobs.per_state import once_per_state
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice, is_overdue, pods_needed, unbound_pods
+from ganger.queries.why.checks.scheduling.empty_nodes import fits_alone
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import avoided_by
 
@@ -47,6 +48,7 @@ class StuckHolders(Check):
             objects=tuple(Ref.of(pod.subject) for pod in holders[:3]),
             remedies=steps_for_stuck(state, holders),
             resource=cause.resource,
+            is_used_by_others=bool(logged) and fits_alone(case, case.once(avoided_by)),
         )
 
 

@@ -205,6 +205,13 @@ def test_a_stuck_pod_in_the_way_is_the_cause(staged, fault, priority, seconds, r
     assert "blue" not in render_why(hidden, level=3).plain
 
 
+@pytest.mark.parametrize(("size", "outlook"), [(1, "waiting"), (2, "stuck")])
+def test_a_stuck_pod_leaves_a_job_stuck_only_if_no_other_node_would_do(staged, size, outlook):
+    cluster = staged(2).submit("blue/old", replaces_terminating=False).break_node("n0", Fault.DIES).run(300)
+    told = ask(cluster.submit("blue/other").submit("red/train", size))
+    assert told.outlook == outlook
+
+
 def test_no_tested_remedy_deletes_a_job_whose_pod_is_stuck(staged):
     cluster = staged(2).submit("blue/old", 2, replaces_terminating=False).break_node("n1", Fault.HANGS)
     stuck = next(each.key for each in cluster.objects.on_nodes() if each.node == "n1")
