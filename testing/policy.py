@@ -16,6 +16,7 @@ from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import deadline_of, latest_end
+from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Vacancies
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -167,6 +168,8 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
         if claim.reserved_for and all(user.uid in ended for user in claim.reserved_for):
             later.devices.remove("ResourceClaim", claim.key)
     decision = decide_for(later, later.queue.entities[held.entity], now)
-    if not (decision.bindings or decision.victims or held.entity in state.gpu.setbacks.preemptions):
+    if not (
+        decision.bindings or decision.victims or preemption_pause(state, state.queue.entities[held.entity])
+    ):
         what = f"{key} holds {held.nodes}, but would not start if the others ended"
         raise _Broken(what, "the outcome then", decision.attempt.outcome, "scheduled")

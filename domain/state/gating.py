@@ -25,7 +25,7 @@ _MINIMUM_RULE: Final = "must be a whole number of at least 1"
 BELOW_MINIMUM = QueueGate(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
 )
-_BELOW_TASK_MINIMUM: Final = QueueGate(
+BELOW_TASK_MINIMUM: Final = QueueGate(
     Lane.GATED, OWN_PLUGIN, "waiting for the minTaskMember pods of each task to appear in scheduling queue"
 )
 
@@ -58,7 +58,7 @@ def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Po
     if not state.forest.ready(root) and not leaders_are_enough(state, root):
         return BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
     if lacks_task(state, root):
-        return _BELOW_TASK_MINIMUM
+        return BELOW_TASK_MINIMUM
     # 5. All pending Pods are being deleted.
     if waiting.terminating == len(waiting.pending):
         return _terminating(oldest)

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, TypeAlias
 
+from ganger.domain.explaining.avoided_nodes import avoided_nodes
 from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
 from ganger.domain.explaining.setbacks import setback_told
 from ganger.domain.kube.messages import (
@@ -21,8 +22,7 @@ from ganger.domain.kube.messages import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes
-from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, reservations, skipped_by
+from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, reservations
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -191,13 +191,15 @@ class StatusReporter:
     def _find_changes(self, state: State, now: int) -> None:
         """Plan a status update for each entity that has changed, and forget those that left the queue."""
         entities, has_reservations = state.queue.entities, bool(reservations(state, now))
+        has_refusals = bool(state.gpu.setbacks.refusals or state.gpu.setbacks.device_errors)
         for name in (self._seen.keys() | self._refused.keys()) - entities.keys():
             for by_entity in (self._seen, self._due_us, self._refused, self._causes):
                 by_entity.pop(name, None)
         for name, entity in entities.items():
             # A reservation can begin or end without a new attempt, and the condition must follow it.
             is_blocked = has_reservations and is_kept_off_nodes(state, entity, now)
-            seen = entity.changed, entity.last_attempt, entity.errors, entity.gate, is_blocked
+            avoids = has_refusals and _avoids_nodes(state, entity, now)
+            seen = entity.changed, entity.last_attempt, entity.errors, entity.gate, is_blocked, avoids
             if self._seen.get(name) != seen:
                 self._seen[name] = seen
                 self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + SETTLE_US)
@@ -268,9 +270,7 @@ def with_cause(message: str, cause: str) -> str:
 
 
 def _avoids_nodes(state: State, entity: Entity, now: int) -> bool:
-    if entity.gate is not None:
-        return False
-    return bool(closed_nodes(state, entity.namespace, now) or skipped_by(state, entity, now))
+    return entity.gate is None and bool(avoided_nodes(state, entity, state.pending_of(entity), now))
 
 
 def _is_ours(state: State, pod: Pod) -> bool:

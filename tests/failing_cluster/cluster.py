@@ -34,10 +34,10 @@ class FailingCluster:
     def plan(self, at: int, action: Callable[[], None]) -> None:
         heapq.heappush(self._agenda, (at, next(self._numbers), action))
 
-    def run_until(self, end: int) -> None:
+    def run_until(self, end: int, is_done: Callable[[], object] = lambda: False) -> None:
         """Raises Violation as soon as a judge sees one."""
         self._step()
-        while self.objects.now < end:
+        while self.objects.now < end and not is_done():
             self.world.clock.advance_to(min(self._next_time(), end))
             self._step()
         if unread := self.world.facts(NotUnderstood):

@@ -58,7 +58,8 @@ class ProgressJudge:
         self._samples: dict[str, Pod] = {}
         """A Pod of each Job, since a Job can be without Pods during its backoff."""
         self._waiting: dict[str, None] = {}
-        """The jobs that do not run, the longest wait first."""
+        """The jobs that do not run, the longest wait first. A wait begins again with a job's new Pods."""
+        self._newest: dict[str, str] = {}
         self._nodes_of_running: dict[str, set[str]] = {}
         self._lost_nodes: dict[str, set[str]] = {}
         self._have_all_pods: set[str] = set()
@@ -74,7 +75,9 @@ class ProgressJudge:
                 raise Violation(name, f"{key} could have run for more than {waited:.0f} minutes")
             self.kept[name] += key in jobs and jobs[key].runs
         waiting = {key: None for key, job in jobs.items() if not job.runs}
-        self._waiting = {key: None for key in self._waiting if key in waiting} | waiting
+        created = {key: self._objects.by_job().get(key, [job.sample])[-1].key for key, job in jobs.items()}
+        unchanged = (key for key in self._waiting if key in waiting and created[key] == self._newest[key])
+        self._waiting, self._newest = dict.fromkeys(unchanged) | waiting, created
         self._promises = {
             (name, job.key): self._promises.get((name, job.key)) or _Promise(now, now + bound)
             for name, job, bound in self._due(jobs)

@@ -119,6 +119,16 @@ def test_a_gang_whose_members_all_fail_gets_its_nodes_back(cluster_of):
     assert (cluster.nodes_of(train), cluster.nodes_of(small)) == (["n0", "n1"], [])
 
 
+def test_a_failed_gang_returns_to_its_own_nodes_although_packing_prefers_others(cluster_of):
+    cluster = cluster_of(3)
+    first, train = cluster.submit("blue/first"), cluster.submit("red/train", 2)
+    cluster.jobs.delete(first)
+    cluster.run(MINUTE)
+    cluster.jobs.fail(cluster.jobs.working(train))
+    cluster.run(MINUTE)
+    assert cluster.nodes_of(train) == ["n1", "n2"]
+
+
 def test_the_capacity_of_a_failed_gang_is_free_when_its_job_is_deleted(cluster_of):
     cluster = cluster_of(2)
     train, small = cluster.submit("red/train", 2), cluster.submit("blue/small", gpus=1)
@@ -165,6 +175,16 @@ def test_a_job_retries_the_only_node_and_starts_soon_after_its_repair(cluster_of
     cluster.run(6 * MINUTE)
     assert cluster.nodes_of(train) == ["n0"]
     assert cluster.world.state.gpu.setbacks.refusals == {}
+
+
+@pytest.mark.parametrize("fault", [Fault.REJECTS, Fault.DENIED_LATE])
+def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cluster_of, fault):
+    cluster = cluster_of(2)
+    cluster.kubelets.break_node("n1", fault)
+    cluster.submit("red/train", 2, patience=10 * MINUTE)
+    cluster.submit("blue/other", work=HOUR)
+    cluster.run(3 * HOUR)
+    assert cluster.jobs.completed == 1
 
 
 def test_one_refusal_is_no_reason_to_evict_a_job_on_another_node(cluster_of):
@@ -229,6 +249,14 @@ def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_no
     cluster.submit("red/urgent", priority=100)
     cluster.run(20 * MINUTE)
     assert pauses_between(cluster.times_of(ev.PodEvicted)) == [30 + 60, 30 + 120, 30 + 240, 30 + 480]
+
+
+def test_the_single_pods_of_a_job_share_their_pauses(cluster_of):
+    cluster = cluster_of(1, evicts_others=True)
+    cluster.kubelets.break_node("n0", Fault.REFILLED)
+    cluster.jobs.submit(Job("red", "sweep", size=20, gpus=8, minimum=None, priority=100, work=DAY))
+    cluster.run(HOUR)
+    assert cluster.safety.evictions == 6
 
 
 def test_after_its_pause_a_preemptor_tries_the_refilled_node_last(cluster_of):

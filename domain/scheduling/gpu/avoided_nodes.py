@@ -1,7 +1,8 @@
 """Avoid a node that refuses: which nodes are closed after device errors, and which have refused a job.
 
 A job tries the nodes that have refused it last. From the second refusal in a row it also skips such a node,
-for a time that doubles, so that it can wait for other nodes. `state/gpu/refusals` keeps the records.
+for a time that doubles, so that it can wait for other nodes. If it cannot do without the node, it skips it
+only if a try would strand its other members. `state/gpu/refusals` keeps the records.
 """
 
 from collections.abc import Iterable, Iterator
@@ -10,6 +11,7 @@ from typing import Final
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.gpu.refusals import closes_to, job_of
 from ganger.domain.state.gpu.setbacks import Refusal
 from ganger.domain.state.queue import Entity
@@ -36,12 +38,18 @@ def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
     return tuple(each for each in refusals.get(job, ()) if each.node in state.nodes)
 
 
+def skipped_even_if_needed(state: State, entity: Entity, now: int) -> list[Refusal]:
+    """The refusals that have left the gang below its minimum, if it would begin again without them."""
+    skipped = [each for each in refusals_of(state, entity) if each.was_late and now < each.until_us]
+    return [] if not skipped or entity.is_pod or state.has_bound(state.tree_of(entity).group) else skipped
+
+
 def tried_last(state: State, entity: Entity) -> list[str]:
     """The nodes that `entity` uses only if it must, the worst last.
 
     First come the nodes that another scheduler has refilled after its evictions, then those that refused it.
     """
-    pause = state.gpu.setbacks.preemptions.get(entity.name)
+    pause = preemption_pause(state, entity)
     refilled = (node for node in pause.refilled if node in state.nodes) if pause and pause.times else ()
     return list(dict.fromkeys((*refilled, *(each.node for each in refusals_of(state, entity)))))
 

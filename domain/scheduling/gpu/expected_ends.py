@@ -16,6 +16,7 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.victims import never_preempts, unit_priority
 from ganger.domain.state.deadlines import deadline_of, limits_revision
+from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -133,8 +134,9 @@ class Forecast:
 
 def _evicts_below(state: State, gang: str, now: int) -> int | None:
     """The priority of the entity `gang` if it may preempt at `now`, and there are lower priorities."""
-    entity, pause = state.queue.entities.get(gang), state.gpu.setbacks.preemptions.get(gang)
-    if entity is None or (pause is not None and now < pause.until_us):
+    if (entity := state.queue.entities.get(gang)) is None:
+        return None
+    if (pause := preemption_pause(state, entity)) is not None and now < pause.until_us:
         return None
     if min((*state.bound_priorities, *state.group_priorities), default=entity.priority) >= entity.priority:
         return None

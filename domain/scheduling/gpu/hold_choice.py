@@ -52,8 +52,8 @@ class Candidate:
     """A refused `entity` that looks for nodes to hold. It may not use the capacity that is `kept`.
 
     `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those of them
-    that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and none of
-    the nodes `avoided`: those that have refused it, unless it cannot do without them.
+    that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and none
+    that has refused it, unless it `needs_refusing_nodes`.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
@@ -75,9 +75,11 @@ class Candidate:
             with_gpus |= mask & bool(usage.ask(shape).gpus)
         self.contested = with_gpus if with_gpus.any() else self.eligible
         self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
-        self.avoided = [each.node for each in avoided_nodes.refusals_of(state, entity)]
-        if self.avoided and not self._choose(None).room:
-            self.avoided = []
+        self._avoided = [each.node for each in avoided_nodes.refusals_of(state, entity)]
+        self.needs_refusing_nodes = bool(self._avoided) and not self._choose(None).room
+        if self.needs_refusing_nodes:
+            skipped = avoided_nodes.skipped_even_if_needed(state, entity, forecast.now)
+            self._avoided = [each.node for each in skipped]
 
     def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":
         """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""
@@ -107,7 +109,7 @@ class Candidate:
         # 1. Leave out nominated and kept capacity, avoided nodes, and GPUs that do not match the claims.
         usage = usage_with_nominated(state, entity.priority, pods)
         reserve(usage, self._kept)
-        avoided_nodes.leave_out(usage, self.avoided)
+        avoided_nodes.leave_out(usage, self._avoided)
         avoided_nodes.leave_out_devices(usage, self._closed)
         avoided_nodes.leave_out_claimed_gpus(
             usage, map(usage.names.__getitem__, np.flatnonzero(self._wrong_gpus))
@@ -154,7 +156,7 @@ class Candidate:
             _totals(held) == _totals(choice.room)
             and all(each.node in rows and self.eligible[rows[each.node]] for each in held)
             and all(
-                each.node not in (*self.avoided, *self._closed) for each in held if each not in choice.room
+                each.node not in (*self._avoided, *self._closed) for each in held if each not in choice.room
             )
             and forecast.will_have_room(name, shares_of(forecast.state, held))
             and end_of(forecast, name, held) <= choice.end_us

@@ -26,6 +26,7 @@ from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.gpu.services import replicas_of
 from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, pods_wanted, still_wanted, will_replace
 
@@ -79,6 +80,14 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             room = Reservation(job.subject, job.priority, purpose, tuple(shares), since, until)
             found.append(room._replace(successors=job.successors))
     return found
+
+
+def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
+    """The nodes of a gang that has lost all its members. It tries them first, since they have worked."""
+    lost = state.gpu.vacancies.get(entity.name)
+    if lost is None or state.has_bound(state.tree_of(entity).group):
+        return set()
+    return {each.node for each in lost.expected if each.node is not None}
 
 
 def _can_take(state: State, node: str, lost: Vacancy) -> bool:

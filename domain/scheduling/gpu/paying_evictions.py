@@ -10,7 +10,7 @@ from ganger.domain.kube import messages as texts
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.preemption import PreemptionResult
-from ganger.domain.state.gpu.pauses import doubled
+from ganger.domain.state.gpu.pauses import doubled, preemption_pause
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -22,13 +22,13 @@ _PAUSES_WITH_NOMINATIONS: Final = 3
 
 def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: int) -> PreemptionResult:
     """`answer`, or a pause in its place if it would evict Pods for `entity` too soon again."""
-    pause = state.gpu.setbacks.preemptions.get(entity.name)
+    pause = preemption_pause(state, entity)
     if pause is None or all(pod.deletion is not None for pod in answer.victims):
         return answer
-    if pause.has_evicted:
-        times, until = pause.times + 1, now + min(doubled(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US)
-    elif now < pause.until_us:
+    if now < pause.until_us:
         times, until = pause.times, pause.until_us
+    elif pause.has_evicted:
+        times, until = pause.times + 1, now + min(doubled(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US)
     else:
         return answer
     return PreemptionResult(

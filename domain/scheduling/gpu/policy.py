@@ -9,6 +9,7 @@ from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, tried_last
 from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
+from ganger.domain.scheduling.gpu.kept_room import nodes_to_return_to
 from ganger.domain.scheduling.gpu.nominated_domains import in_nominated_domains
 from ganger.domain.scheduling.gpu.order import GpuOrder
 from ganger.domain.scheduling.gpu.paying_evictions import unless_paused
@@ -73,8 +74,11 @@ class GpuRules(Policy):
         return usage
 
     def preferences(self, entity: Entity) -> Sequence[Policy]:
-        nodes = tried_last(self.state, entity)
-        return [GpuRules(self.state, nodes[oldest:]) for oldest in range(len(nodes))]
+        state, last = self.state, tried_last(self.state, entity)
+        avoided = [last[best:] for best in range(len(last))]
+        if own := nodes_to_return_to(state, entity).difference(last):
+            avoided.insert(0, [node for node in state.nodes.names() if node not in own])
+        return [GpuRules(state, nodes) for nodes in avoided]
 
     def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
         return unless_paused(self.state, entity, found, now)

@@ -11,6 +11,7 @@ from ganger.domain.scheduling.gpu.avoided_nodes import (
     leave_out,
     leave_out_devices,
     refusals_of,
+    skipped_even_if_needed,
 )
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.hold_choice import Candidate
@@ -88,15 +89,15 @@ def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> Node
 
 
 def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
-    """The refusals for which `entity` skips nodes at `now`. It skips none if it cannot do without them."""
+    """The refusals for which `entity` skips nodes at `now`."""
     if not (skipped := [each for each in refusals_of(state, entity) if now < each.until_us]):
         return skipped
     if not entity.is_pod and state.has_minimum(state.tree_of(entity).group):
         return skipped
-    can_wait = state.remembered(skipped_by, state.position, dict[str, bool])
-    if entity.name not in can_wait:
-        can_wait[entity.name] = bool(Candidate(Forecast(state, state.at, entity.name), entity).avoided)
-    return skipped if can_wait[entity.name] else []
+    needs = state.remembered(skipped_by, state.position, dict[str, bool])
+    if entity.name not in needs:
+        needs[entity.name] = Candidate(Forecast(state, state.at, entity.name), entity).needs_refusing_nodes
+    return skipped_even_if_needed(state, entity, now) if needs[entity.name] else skipped
 
 
 def is_kept_off_nodes(state: State, entity: Entity, now: int) -> bool:

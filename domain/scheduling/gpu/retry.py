@@ -27,6 +27,7 @@ from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.scheduling.policy import Attempt
+from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.refused import Demand, Line
 from ganger.domain.state.state import State
@@ -182,7 +183,7 @@ def _timed_rules(state: State, now: int) -> tuple[Sequence[Reservation], list[st
 def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
     """A value that is equal for entities whose attempts have the same result."""
     # Equal single Pods share a key, unless they have setbacks, a nomination, claims, or reserved capacity.
-    if entity.is_pod and entity.name not in state.gpu.setbacks.preemptions and not refusals_of(state, entity):
+    if entity.is_pod and not (preemption_pause(state, entity) or refusals_of(state, entity)):
         pod = state.pods[entity.key]
         applicable = [each for each in reservations(state, now) if each.priority >= entity.priority]
         if not pod.nominated and not state.has_claims([pod]) and for_others(state, entity, now) == applicable:

@@ -6,7 +6,9 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu.setbacks import Pause
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import controller_of
 
 
 def doubled(length: int, times: int) -> int:
@@ -14,14 +16,36 @@ def doubled(length: int, times: int) -> int:
     return min(length << min(times, 60), 2**52)
 
 
-def paused(state: State, pause: ev.PreemptionPaused | ev.HoldPaused, _: int, __: int) -> None:
-    if pause.entity not in state.queue.entities:
+def preemption_pause(state: State, entity: Entity) -> Pause | None:
+    """The record of the evictions for `entity`, with the longest pause among the single Pods of its job."""
+    preemptions = state.gpu.setbacks.preemptions
+    own = preemptions.get(entity.name)
+    if not preemptions or (job := _controller(state, entity)) is None:
+        return own
+    of_job = (each for each in preemptions.values() if each.job == job)
+    if (longest := max(of_job, key=lambda each: (each.until_us, each.refilled), default=None)) is None:
+        return own
+    own = own or Pause()
+    refilled = tuple(dict.fromkeys((*longest.refilled, *own.refilled)))
+    return replace(longest, has_evicted=own.has_evicted, refilled=refilled)
+
+
+def _controller(state: State, entity: Entity) -> str | None:
+    return controller_of(state.pods[entity.key]) if entity.is_pod else None
+
+
+def paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
+    if (entity := state.queue.entities.get(pause.entity)) is None:
         raise CorruptLog(f"{pause.entity} cannot be paused: it is not in the queue")
-    if state.policy is not None:
-        setbacks = state.gpu.setbacks
-        pauses = setbacks.holds if isinstance(pause, ev.HoldPaused) else setbacks.preemptions
-        before = pauses.get(pause.entity, Pause())
-        pauses[pause.entity] = Pause(before.times + 1, pause.until, refilled=before.refilled)
+    if state.policy is None:
+        return
+    setbacks = state.gpu.setbacks
+    if isinstance(pause, ev.HoldPaused):
+        setbacks.holds[entity.name] = Pause(setbacks.holds.get(entity.name, Pause()).times + 1, pause.until)
+        return
+    before = preemption_pause(state, entity) or Pause()
+    times, job = before.times + (pause.until > before.until_us), _controller(state, entity)
+    setbacks.preemptions[entity.name] = Pause(times, pause.until, refilled=before.refilled, job=job)
 
 
 def has_evicted(state: State, preemptor: str) -> None:

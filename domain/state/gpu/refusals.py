@@ -50,7 +50,10 @@ def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) 
     last = next((each for each in before if each.node == refused.node), None)
     if last is None or _was_placed_after(pod, last, at):
         others = (each for each in before if each is not last)
-        setbacks.refusals[job] = (*others, last := _after_refusal(last, refused, at))
+        root = state.group_of(job)
+        was_late = root is not None and root.min_count > 1 and state.has_bound(root)
+        last = replace(_after_refusal(last, refused, at), was_late=was_late)
+        setbacks.refusals[job] = (*others, last)
     if (entity := state.entity_of(pod)) is not None:
         # 2. A preemptor whose first nodes refuse its dry run may choose other victims without a pause.
         if not before:

@@ -15,6 +15,8 @@ class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Until then the job skips the node. Afterwards it tries the node last."""
     since_us: int = 0
     """The time of the first of these refusals."""
+    was_late: bool = False
+    """Whether other members of the gang were on nodes by then."""
 
 
 class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -44,6 +46,8 @@ class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Whether the entity has evicted Pods since, without starting."""
     refilled: tuple[str, ...] = ()
     """The nominated nodes to which another scheduler has added Pods, the latest last."""
+    job: str | None = None
+    """The controller of a single Pod. Its other Pods share the pause."""
 
 
 class Setbacks(msgspec.Struct, array_like=True):

@@ -24,7 +24,7 @@ def newly_stuck(state: State, now: int) -> list[PodStuck]:
             node=str(pod.node),
             pod=pod.key,
             uid=pod.uid,
-            unreachable=_is_unreachable(state, str(pod.node)),
+            unreachable=is_unreachable(state, str(pod.node)),
         )
         for pod in due
     ]
@@ -43,11 +43,11 @@ def _not_yet_stuck(state: State) -> Iterator[tuple[Pod, int]]:
         pod = state.pods[key]
         # A victim that is not deleted yet in a real cluster has not been told to stop.
         if key not in part.setbacks.stuck and pod.deletion and (pod.deletion_observed or not state.schedules):
-            patience = 0 if _is_unreachable(state, str(pod.node)) else pod.deletion.grace * SECOND + after
+            patience = 0 if is_unreachable(state, str(pod.node)) else pod.deletion.grace * SECOND + after
             yield pod, pod.deletion.at + patience
 
 
-def _is_unreachable(state: State, node: str) -> bool:
+def is_unreachable(state: State, node: str) -> bool:
     return node in state.nodes and any(each.key == UNREACHABLE_KEY for each in state.nodes.facts(node).taints)
 
 

@@ -1,13 +1,13 @@
 """What the scheduler and the queue of an observed cluster report about pending Pods."""
 
 from functools import cached_property
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from ganger.domain.explaining.figures import CauseKind, Gate
 from ganger.domain.explaining.setbacks import end_of_pause, refusal_of_binding
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
-from ganger.domain.state.gating import BELOW_MINIMUM
+from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.unread_claims import unread_for_devices
 from ganger.live.advising.same_cause import causes_in
@@ -23,9 +23,6 @@ from ganger.queries.why.case.pending_pods import PendingPods
 
 if TYPE_CHECKING:
     from ganger.live.foreign.adapter import Adapter
-
-BELOW_TASK_MINIMUM: Final = "waiting for the minTaskMember pods"
-"""The beginning of the text of that gate."""
 
 
 class Reported:
@@ -75,7 +72,7 @@ class Reported:
     @property
     def needs_certain_members(self) -> bool:
         """Whether `ganger schedule` lacks members, or room for members, that no other member can replace."""
-        return any(NEEDED_MEMBER in each or BELOW_TASK_MINIMUM in each for each in self.messages)
+        return any(NEEDED_MEMBER in each or BELOW_TASK_MINIMUM.text in each for each in self.messages)
 
     @property
     def refuses_leaders(self) -> bool:

@@ -1,25 +1,17 @@
-"""The parts of `failing_cluster` under a script: a test breaks the nodes and submits the Jobs itself."""
+"""A failing cluster under a script: a test breaks the nodes and submits the Jobs itself."""
 
-from failing_cluster.jobs import Job, JobController
-from failing_cluster.kubelets import Kubelets
-from failing_cluster.objects import DAY, Objects
-from failing_cluster.other_scheduler import OtherScheduler
+from failing_cluster.cluster import FailingCluster
+from failing_cluster.jobs import Job
+from failing_cluster.objects import DAY
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import SchedulerConfigured
-from support.running.binding_world import BindingWorld
 
 
-class StagedFailures:
+class StagedFailures(FailingCluster):
     """`ganger schedule --policy gpu --preempt-others` on the nodes n0, n1 and so on, each with 8 GPUs."""
 
     def __init__(self, log, nodes, **policy):
-        self.world = BindingWorld(log, {}, evicts_others=True)
-        self.world.commit([SchedulerConfigured(gpu=GpuPolicy(**policy), scheduler_names=("ganger",))])
-        self.objects = Objects(self.world.server)
-        self.kubelets = Kubelets(self.objects, nodes)
-        self.jobs = JobController(self.objects, self.kubelets)
-        self._other_scheduler = OtherScheduler(self.objects, self.kubelets)
+        super().__init__(log, nodes, GpuPolicy(**policy), evicts_others=True)
 
     @property
     def setbacks(self):
@@ -40,20 +32,5 @@ class StagedFailures:
 
     def run(self, seconds, until=lambda: False):
         """Let so many seconds pass, but stop as soon as `until` is true."""
-        world, end = self.world, self.objects.now + seconds * SECOND
-        while True:
-            self._settle()
-            if until() or (now := self.objects.now) >= end:
-                return self
-            times = [end, world.next_due(), *self.kubelets.times(), *self.jobs.times()]
-            times += [now + SECOND] * world.has_open_work()
-            world.clock.advance_to(max(min(at for at in times if at is not None), now + SECOND))
-
-    def _settle(self):
-        version = None
-        while version != self.world.server.version:
-            version = self.world.server.version
-            self.kubelets.act()
-            self.jobs.act()
-            self._other_scheduler.act()
-            self.world.settle()
+        self.run_until(self.objects.now + seconds * SECOND, until)
+        return self

@@ -11,6 +11,7 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Listed, Phrase, Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
 from ganger.domain.kube.wording import named, number_of
+from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.per_state import once_per_state
@@ -57,7 +58,7 @@ def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
     nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
     which = Listed.of(*(pod.subject for pod in pods))
     what = f" on {named(nodes)} {number_of(count, 'has', 'have')} not ended"
-    if all(_is_unreachable(state, node) for node in nodes):
+    if all(is_unreachable(state, node) for node in nodes):
         return which, f"{what}: {number_of(len(nodes), 'the node is', 'the nodes are')} unreachable"
     return which, f"{what} within the grace period"
 
@@ -69,14 +70,10 @@ def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
         phrase = ("check the finalizers of ", Listed.of(*(pod.subject for pod in pods)))
         return (Remedy(kind="checkPod", phrase=phrase),)
     look = f"check the kubelet and the container runtime of {named(nodes)}"
-    if all(_is_unreachable(state, node) for node in nodes):
+    if all(is_unreachable(state, node) for node in nodes):
         look = f"bring {named(nodes)} back; delete a Node only once its machine is certainly shut down"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
     return advice("repairNode", look, *commands)
-
-
-def _is_unreachable(state: State, node: str) -> bool:
-    return node in state.nodes and any(each.key == UNREACHABLE_KEY for each in state.nodes.facts(node).taints)
 
 
 @once_per_state
@@ -95,9 +92,9 @@ def _in_the_way(case: Case, stuck: list[Pod]) -> list[Pod]:
     room.leave_out(case.once(avoided_by))
     # An unreachable node with a logged Pod counts as if it were back: that is also how the Pod would end.
     dead = {str(pod.node) for pod in stuck if pod.key in case.state.gpu.setbacks.stuck}
-    if dead := {node for node in dead if _is_unreachable(case.state, node)}:
+    if dead := {node for node in dead if is_unreachable(case.state, node)}:
         others = (node for node in case.state.nodes.names() if node not in dead)
-        room.leave_out(node for node in others if _is_unreachable(case.state, node))
+        room.leave_out(node for node in others if is_unreachable(case.state, node))
         pods = list(map(_tolerating_unreachable, pods))
     room.take(stuck, -1)
     if room.places(pods) < lacking:
