@@ -49,7 +49,7 @@ def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) 
     # 1. The job remembers the node. The Pods of one attempt count as one refusal.
     last = next((each for each in before if each.node == refused.node), None)
     if last is None or _was_placed_after(pod, last, at):
-        others = (each for each in before if each is not last)
+        others = [each for each in before if each is not last]
         root = state.group_of(job)
         was_late = root is not None and root.min_count > 1 and state.has_bound(root)
         last = replace(_after_refusal(last, refused, at), was_late=was_late)
