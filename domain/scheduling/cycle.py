@@ -161,7 +161,8 @@ def _on_preferred_nodes(policy: Policy, entity: Entity, try_by: Callable[[Policy
 
     def has_room(preference: Policy) -> bool:
         other = try_by(preference)
-        return bool(other.bindings or (other.victims and not found.bindings))
+        evicts_in_vain = found.bindings and any(pod.deletion is None for pod in other.victims)
+        return bool(other.bindings or (other.victims and not evicts_in_vain))
 
     first = bisect_left(preferences, True, key=has_room)
     return try_by(preferences[first]) if first < len(preferences) else found

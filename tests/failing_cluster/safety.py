@@ -24,7 +24,7 @@ class SafetyJudge:
         self._dry_runs: dict[str, str] = {}
         """The node of the last dry run that each pending Pod has passed, the newest dry run last."""
         self.evictions_for: dict[str, list[int]] = defaultdict(list)
-        """By job: the times at which Pods were evicted for it."""
+        """By job: the times at which Pods were evicted for it since its last start."""
         self.evictions = 0
 
     def judge(self) -> None:
@@ -50,6 +50,8 @@ class SafetyJudge:
             placed = sum(each.is_active and each.uses_node for each in objects.by_job()[pod.job])
             if placed < pod.minimum and pod.job not in refused:
                 raise Violation("below the minimum", f"{pod.job} got {placed} of {pod.minimum} Pods")
+            if placed >= pod.minimum:
+                self.evictions_for.pop(pod.job, None)
 
     def _judge_eviction(self, victim: Pod) -> None:
         """Before an eviction, the preemptor has passed a dry run on a node of the victim's job."""

@@ -187,6 +187,27 @@ def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cl
     assert cluster.jobs.completed == 1
 
 
+def test_a_refused_binding_does_not_send_a_job_to_the_end_of_its_line(cluster_of):
+    cluster = cluster_of(2)
+    cluster.submit("red/running", work=HOUR)
+    cluster.kubelets.break_node("n1", Fault.DENIED)
+    first = cluster.submit("red/first")
+    cluster.run(MINUTE)
+    cluster.submit("red/second", gpus=8)
+    cluster.run(HOUR)
+    assert cluster.nodes_of(first) == ["n0"]
+
+
+def test_a_preemptor_waits_for_its_victims_and_does_not_return_to_the_refusing_node(cluster_of):
+    cluster = cluster_of(3)
+    cluster.submit("blue/quick", grace_s=5)
+    cluster.submit("blue/slow", grace_s=300)
+    cluster.kubelets.break_node("n2", Fault.DENIED)
+    urgent = cluster.submit("red/urgent", 2, priority=100)
+    cluster.run(301 * SECOND)
+    assert cluster.nodes_of(urgent) == ["n0", "n1"]
+
+
 def test_one_refusal_is_no_reason_to_evict_a_job_on_another_node(cluster_of):
     cluster = cluster_of(2)
     cluster.submit("blue/low")

@@ -53,7 +53,7 @@ class Candidate:
 
     `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those of them
     that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and none
-    that has refused it, unless it `needs_refusing_nodes`.
+    that has refused it, unless it `needs_refusing_nodes` and the time to skip the node is over.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
@@ -75,11 +75,11 @@ class Candidate:
             with_gpus |= mask & bool(usage.ask(shape).gpus)
         self.contested = with_gpus if with_gpus.any() else self.eligible
         self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
-        self._avoided = [each.node for each in avoided_nodes.refusals_of(state, entity)]
+        refusals = avoided_nodes.refusals_of(state, entity)
+        self._avoided = [each.node for each in refusals]
         self.needs_refusing_nodes = bool(self._avoided) and not self._choose(None).room
         if self.needs_refusing_nodes:
-            skipped = avoided_nodes.skipped_even_if_needed(state, entity, forecast.now)
-            self._avoided = [each.node for each in skipped]
+            self._avoided = [each.node for each in refusals if forecast.now < each.until_us]
 
     def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":
         """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""

@@ -83,11 +83,9 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
 
 
 def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
-    """The nodes of a gang that has lost all its members. It tries them first, since they have worked."""
+    """The nodes of the lost members of a gang. It tries them first, since they have worked."""
     lost = state.gpu.vacancies.get(entity.name)
-    if lost is None or state.has_bound(state.tree_of(entity).group):
-        return set()
-    return {each.node for each in lost.expected if each.node is not None}
+    return set() if lost is None else {each.node for each in lost.expected if each.node is not None}
 
 
 def _can_take(state: State, node: str, lost: Vacancy) -> bool:

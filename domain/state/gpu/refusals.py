@@ -4,6 +4,7 @@ A refusal counts against the node only for the job that was refused. Only device
 jobs, and only to other namespaces if two namespaces have had them: a tenant can cause such errors itself.
 """
 
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec import UNSET
@@ -15,7 +16,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.gpu.pauses import doubled
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.queue import ChangeKind
+from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of
 
@@ -23,6 +24,7 @@ DEVICE_ERROR: Final = "UnexpectedAdmissionError"
 """The reason with which a kubelet rejects a Pod if it cannot allocate its devices."""
 JOBS_TO_CLOSE: Final = 3
 
+_NODES_AT_FAULT: Final = 3
 _MINUTE: Final = 60 * SECOND
 _FIRST_SKIP_US: Final = {True: 2 * SECOND, False: _MINUTE}
 """By whether a binding was refused. A rejection by the kubelet costs more: it fails the Pod."""
@@ -52,21 +54,27 @@ def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) 
         others = [each for each in before if each is not last]
         root = state.group_of(job)
         was_late = root is not None and root.min_count > 1 and state.has_bound(root)
-        last = replace(_after_refusal(last, refused, at), was_late=was_late)
-        setbacks.refusals[job] = (*others, last)
+        setbacks.refusals[job] = (*others, replace(_after_refusal(last, refused, at), was_late=was_late))
+    # 2. If the Pod is pending again, its next attempt follows.
     if (entity := state.entity_of(pod)) is not None:
-        # 2. A preemptor whose first nodes refuse its dry run may choose other victims without a pause.
-        if not before:
+        if not before:  # a preemptor whose first nodes refuse its dry run chooses other victims at once
             setbacks.preemptions.pop(entity.name, None)
-        # 3. A job that cannot do without the node waits a second longer after each refusal.
-        entity.due_us = max(entity.due_us, at + min((last.times - 1) * SECOND, _LONGEST_BACKOFF_US))
-        entity.changed = position
-        state.queue.put(entity)
-    # 4. Device errors count against the node itself.
+        _requeue(state, entity, setbacks.refusals[job], position, at)
+    # 3. Device errors count against the node itself.
     if refused.reason == DEVICE_ERROR and pod.spec.extended and refused.node in state.nodes:
         errors = setbacks.device_errors.get(refused.node, DeviceErrors())
         setbacks.device_errors[refused.node] = _after_error(errors, job, at)
     state.queue.note(ChangeKind.FREED, position)  # capacity that was kept on that node moves
+
+
+def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position: int, at: int) -> None:
+    # A failed binding has reset the wait. That stays so only if many nodes refuse: then the job is at fault.
+    if entity.verdict is LastOutcome.ERROR and len(refusals) <= _NODES_AT_FAULT:
+        entity.timestamp = min(entity.timestamp, max(pod.created_us for pod in state.pending_of(entity)))
+    # A job that cannot do without the node waits a second longer after each refusal.
+    backoff = min((refusals[-1].times - 1) * SECOND, _LONGEST_BACKOFF_US)
+    entity.due_us, entity.changed = max(entity.due_us, at + backoff), position
+    state.queue.put(entity)
 
 
 def _after_refusal(last: Refusal | None, refused: ev.NodeRefused, at: int) -> Refusal:
