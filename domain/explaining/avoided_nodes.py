@@ -6,8 +6,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices
-from ganger.domain.scheduling.gpu.reservations import skipped_by
+from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices, skipped_by
 from ganger.domain.state.gpu.refusals import DEVICE_ERROR
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod

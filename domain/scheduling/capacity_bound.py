@@ -4,6 +4,7 @@ The bound counts free resources on the eligible nodes. Other filters can only lo
 bound is less than an entity needs, the entity would be refused, and needs no attempt.
 """
 
+from collections.abc import Collection
 from typing import Final
 
 import numpy as np
@@ -43,20 +44,20 @@ class CapacityBound:
         self._usages: dict[tuple[str, int], NodeUsage] = {}
         self._counts: dict[tuple[PodShape, str, int], Numbers] = {}
 
-    def may_fit(self, demand: Demand) -> bool:
-        """False if an entity with `demand` cannot fit. If True, only an attempt can tell."""
+    def may_fit(self, demand: Demand, avoided: Collection[str] = ()) -> bool:
+        """False if `demand` cannot be met outside the `avoided` nodes. If True, only an attempt can tell."""
         if not len(self._state.nodes):
             return False
+        columns = self._usage(demand).columns
+        places = [(self.by_node(shape, demand), count) for shape, count in demand.counts]
+        if avoided:
+            places = [(by_node * ~columns.mask(avoided), count) for by_node, count in places]
         if demand.topology_key is None:
-            return (
-                sum(min(count, self.total(shape, demand)) for shape, count in demand.counts) >= demand.needed
-            )
-        domains = self._usage(demand).columns.domains(demand.topology_key)
+            return sum(min(count, int(by_node.sum())) for by_node, count in places) >= demand.needed
+        domains = columns.domains(demand.topology_key)
         if not len(domains):
             return False
-        by_domain = (
-            np.minimum(domains.sums(self.by_node(shape, demand)), count) for shape, count in demand.counts
-        )
+        by_domain = (np.minimum(domains.sums(by_node), count) for by_node, count in places)
         return bool(np.max(sum(by_domain)) >= demand.needed)
 
     def total(self, shape: PodShape, demand: Demand) -> int:

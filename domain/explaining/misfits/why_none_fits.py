@@ -28,7 +28,7 @@ from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.inter_pod_affinity import REPELLED
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.scheduling.gpu.reservations import skipped_by
+from ganger.domain.scheduling.gpu.avoided_nodes import skipped_by
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 

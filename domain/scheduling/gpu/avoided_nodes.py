@@ -5,20 +5,26 @@ for a time that doubles, so that it can wait for other nodes. If it cannot do wi
 only if a try would strand its other members. `state/gpu/refusals` keeps the records.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from typing import Final
+
+import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.scheduling.gpu.contested_nodes import could_take
+from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.gpu.refusals import closes_to, job_of
 from ganger.domain.state.gpu.setbacks import Refusal
 from ganger.domain.state.queue import Entity
+from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended
 
 _ONE_SLOT: Final = PodShape()
+_MOST_ANSWERS: Final = 1024
 
 
 def closed_nodes(state: State, namespace: str, now: int) -> list[str]:
@@ -38,10 +44,42 @@ def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
     return tuple(each for each in refusals.get(job, ()) if each.node in state.nodes)
 
 
-def skipped_even_if_needed(state: State, entity: Entity, now: int) -> list[Refusal]:
-    """The refusals that have left the gang below its minimum, if it would begin again without them."""
-    skipped = [each for each in refusals_of(state, entity) if each.was_late and now < each.until_us]
-    return [] if not skipped or entity.is_pod or state.has_bound(state.tree_of(entity).group) else skipped
+def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
+    """The refusals for which `entity` skips nodes at `now`."""
+    if not (skipped := [each for each in refusals_of(state, entity) if now < each.until_us]):
+        return skipped
+    root = None if entity.is_pod or entity.gate is not None else state.tree_of(entity).group
+    if root is not None and state.has_minimum(root):
+        return skipped
+    demand = demand_of(state, entity)
+    if demand is None or _can_do_without(state, demand, frozenset(each.node for each in skipped)):
+        return skipped
+    return [] if root is None or state.has_bound(root) else [each for each in skipped if each.was_late]
+
+
+def _can_do_without(state: State, demand: Demand, nodes: frozenset[str]) -> bool:
+    """Whether the nodes other than `nodes` would have enough places for `demand` if they were empty."""
+    known = state.remembered(_can_do_without, state.nodes.arranged(), dict[Hashable, bool])
+    if (demand, nodes) not in known:
+        if len(known) >= _MOST_ANSWERS:
+            known.clear()
+        usage, places = state.nodes.for_cycle(), 0
+        for shape, count in demand.counts:
+            others = could_take(usage, shape) & ~usage.columns.mask(nodes)
+            on_node = np.full(np.count_nonzero(others), count)
+            for column, amount in usage.ask(shape).columns:
+                on_node = np.minimum(on_node, usage.allocatable[column, others] // amount)
+            places += min(int(on_node.sum()), count)
+        known[demand, nodes] = places >= demand.needed
+    return known[demand, nodes]
+
+
+def is_closed_to(state: State, demand: Demand) -> bool:
+    """Whether a closed node takes no Pod of `demand`, since each requests devices of a device plugin."""
+    return all(
+        any(is_extended(name) and not state.devices.class_for(name) for name, _ in shape.requests)
+        for shape, _ in demand.counts
+    )
 
 
 def tried_last(state: State, entity: Entity) -> list[str]:

@@ -53,7 +53,7 @@ class Candidate:
 
     `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those of them
     that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and none
-    that has refused it, unless it `needs_refusing_nodes` and the time to skip the node is over.
+    that has refused it, unless it cannot do without that node and the time to skip the node is over.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
@@ -77,8 +77,7 @@ class Candidate:
         self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
         refusals = avoided_nodes.refusals_of(state, entity)
         self._avoided = [each.node for each in refusals]
-        self.needs_refusing_nodes = bool(self._avoided) and not self._choose(None).room
-        if self.needs_refusing_nodes:
+        if refusals and not self._choose(None).room:
             self._avoided = [each.node for each in refusals if forecast.now < each.until_us]
 
     def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":

@@ -10,18 +10,14 @@ from ganger.domain.scheduling.gpu.avoided_nodes import (
     ends_of_avoidance,
     leave_out,
     leave_out_devices,
-    refusals_of,
-    skipped_even_if_needed,
+    skipped_by,
 )
-from ganger.domain.scheduling.gpu.expected_ends import Forecast
-from ganger.domain.scheduling.gpu.hold_choice import Candidate
 from ganger.domain.scheduling.gpu.holds import is_exempt, logged_holds
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room, room_of_followers
 from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.release import begins_of_releases
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
-from ganger.domain.state.gpu.setbacks import Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -86,18 +82,6 @@ def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> Node
     leave_out_devices(usage, closed_nodes(state, entity.namespace, now))
     leave_out(usage, (each.node for each in skipped_by(state, entity, now)))
     return usage
-
-
-def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
-    """The refusals for which `entity` skips nodes at `now`."""
-    if not (skipped := [each for each in refusals_of(state, entity) if now < each.until_us]):
-        return skipped
-    if not entity.is_pod and state.has_minimum(state.tree_of(entity).group):
-        return skipped
-    needs = state.remembered(skipped_by, state.position, dict[str, bool])
-    if entity.name not in needs:
-        needs[entity.name] = Candidate(Forecast(state, state.at, entity.name), entity).needs_refusing_nodes
-    return skipped_even_if_needed(state, entity, now) if needs[entity.name] else skipped
 
 
 def is_kept_off_nodes(state: State, entity: Entity, now: int) -> bool:

@@ -9,17 +9,23 @@ To try every refused entity after every event would be slow. Two shortcuts do no
 - Refused entities with the same `Demand` (Pod shapes, number of Pods, priority) form a line. If the nodes
   cannot take enough Pods of that demand (`CapacityBound`), the whole line is skipped, until capacity is freed
   or a reservation changes. If only a hold is in the way, the entities that are exempt from it are still
-  tried.
+  tried. The nodes that an entity avoids do not count for it.
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
 
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
 
 from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.avoided_nodes import ends_of_avoidance, refusals_of
+from ganger.domain.scheduling.gpu.avoided_nodes import (
+    closed_nodes,
+    ends_of_avoidance,
+    is_closed_to,
+    refusals_of,
+    skipped_by,
+)
 from ganger.domain.scheduling.gpu.holds import is_exempt
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
 from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
@@ -94,10 +100,13 @@ def _candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> 
     # entities, have the demand None, which always passes.
     lines: list[Line] = []
     for demand, by_namespace in queue.candidates.lines.items():
-        if capacity.may_fit(demand):
-            lines += by_namespace.values()
-        elif holders and capacity.may_fit(demand, backfills=True):
-            lines += filter(None, _exempt_from_a_hold(state, by_namespace.values(), now))
+        if not (capacity.may_fit(demand) or (holders and capacity.may_fit(demand, backfills=True))):
+            continue
+        for avoided, some in _by_avoided_nodes(state, demand, by_namespace, now).items():
+            if capacity.may_fit(demand, avoided=avoided):
+                lines += some
+            elif holders and capacity.may_fit(demand, backfills=True, avoided=avoided):
+                lines += filter(None, _exempt_from_a_hold(state, some, now))
 
     def is_candidate(entity: Entity) -> bool:
         if entity.name in reserved_or_nominated or entity.name in holders:
@@ -108,6 +117,25 @@ def _candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> 
 
     # 3. Merge both kinds in the order of the policy.
     yield from merge(individuals, filter(is_candidate, order.merged(lines)), key=order)
+
+
+def _by_avoided_nodes(
+    state: State, demand: Demand | None, by_namespace: Mapping[str, Line], now: int
+) -> Mapping[frozenset[str], Iterable[Line]]:
+    """The lines of `demand`, split by the nodes that their entities cannot use, however free these are."""
+    setbacks = state.gpu.setbacks
+    if demand is None or not (setbacks.refusals or setbacks.device_errors):
+        return {frozenset(): by_namespace.values()}
+    found: dict[frozenset[str], list[Line]] = {}
+    for namespace, line in by_namespace.items():
+        closed = frozenset(closed_nodes(state, namespace, now) if is_closed_to(state, demand) else ())
+        parts: dict[frozenset[str], Line] = {}
+        for entry in line:
+            skipped = skipped_by(state, state.queue.entities[entry[1]], now)
+            parts.setdefault(closed.union(each.node for each in skipped), []).append(entry)
+        for avoided, part in parts.items():
+            found.setdefault(avoided, []).append(part)
+    return found
 
 
 def _exempt_from_a_hold(state: State, lines: Iterable[Line], now: int) -> Iterator[Line]:
@@ -135,21 +163,28 @@ class _Capacity:
         reserved, released = _timed_rules(state, now)
         room = [(each.entities, each.priority, each.purpose, each.shares) for each in reserved]
         stamp = state.queue.last_changes[ChangeKind.FREED], room, released
-        self._unmet: set[tuple[Demand, str | None, bool]] = state.remembered(_Capacity, stamp, set)
+        self._unmet: set[Hashable] = state.remembered(_Capacity, stamp, set)
         self._state, self._now = state, now
         self._bounds: dict[tuple[str | None, bool], CapacityBound] = {}
 
-    def may_fit(self, demand: Demand | None, holder: str | None = None, *, backfills: bool = False) -> bool:
+    def may_fit(
+        self,
+        demand: Demand | None,
+        holder: str | None = None,
+        *,
+        backfills: bool = False,
+        avoided: frozenset[str] = frozenset(),
+    ) -> bool:
         """Whether `demand` may be met. True for the demand None, since only an attempt can tell."""
-        if demand is None or (demand, holder, backfills) in self._unmet:
+        if demand is None or (demand, holder, backfills, avoided) in self._unmet:
             return demand is None
         if (holder, backfills) not in self._bounds:
             self._bounds[holder, backfills] = CapacityBound(
                 self._state, self._now, holder, backfills=backfills
             )
-        if self._bounds[holder, backfills].may_fit(demand):
+        if self._bounds[holder, backfills].may_fit(demand, avoided):
             return True
-        self._unmet.add((demand, holder, backfills))
+        self._unmet.add((demand, holder, backfills, avoided))
         return False
 
 
