@@ -51,7 +51,10 @@ def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, Refusal | DeviceEr
 def why_avoided(node: str, record: Refusal | DeviceErrors, now: int) -> str:
     """Until when `node` is avoided, and why. It names no other job."""
     if isinstance(record, Refusal):
-        return f"it skips {node} until {rfc3339(record.until_us)}: {what_refused(record)}"
+        when = (
+            f"until {rfc3339(record.until_us)}" if now < record.until_us else "while it reserves other nodes"
+        )
+        return f"it skips {node} {when}: {what_refused(record)}"
     end = rfc3339(record.until_us) if now < record.until_us else "its kubelet admits the Pod that tries it"
     rejected = f"its kubelet rejected Pods of {len(record.jobs)} jobs ({DEVICE_ERROR})"
     return f"{node} is closed until {end}: {rejected}"

@@ -198,6 +198,17 @@ def test_a_refused_binding_does_not_send_a_job_to_the_end_of_its_line(cluster_of
     assert cluster.nodes_of(first) == ["n0"]
 
 
+def test_a_gang_does_not_lose_its_hold_for_another_try_on_the_refusing_node(cluster_of):
+    cluster = cluster_of(3, hold_after_us=MINUTE, hold_factor_millionths=0)
+    cluster.submit("blue/short", work=HOUR)
+    cluster.submit("blue/long", work=3 * HOUR)
+    cluster.kubelets.break_node("n2", Fault.DENIED)
+    big = cluster.submit("red/big", 2)
+    cluster.run(3 * HOUR)
+    assert cluster.nodes_of(big) == ["n0", "n1"]
+    assert cluster.times_of(ev.NodeRefused)[-1] < cluster.times_of(ev.NodesHeld)[-1]
+
+
 def test_a_preemptor_waits_for_its_victims_and_does_not_return_to_the_refusing_node(cluster_of):
     cluster = cluster_of(3)
     cluster.submit("blue/quick", grace_s=5)

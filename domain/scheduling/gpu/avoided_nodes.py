@@ -1,8 +1,8 @@
 """Avoid a node that refuses: which nodes are closed after device errors, and which have refused a job.
 
 A job tries the nodes that have refused it last. From the second refusal in a row it also skips such a node,
-for a time that doubles, so that it can wait for other nodes. If it cannot do without the node, it skips it
-only if a try would strand its other members. `state/gpu/refusals` keeps the records.
+for as long as the node has refused it, so that it can wait for other nodes. If it cannot do without the node,
+it skips it only if a try would strand its other members. `state/gpu/refusals` keeps the records.
 """
 
 from collections.abc import Hashable, Iterable, Iterator
@@ -45,8 +45,11 @@ def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
 
 
 def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
-    """The refusals for which `entity` skips nodes at `now`."""
-    if not (skipped := [each for each in refusals_of(state, entity) if now < each.until_us]):
+    """The refusals for which `entity` skips nodes at `now`. A holder does not risk its hold for a try."""
+    refusals, held = refusals_of(state, entity), state.gpu.holds.get(entity.name)
+    if refusals and held is not None:
+        return [each for each in refusals if all(room.node != each.node for room in held.room)]
+    if not (skipped := [each for each in refusals if now < each.until_us]):
         return skipped
     root = None if entity.is_pod or entity.gate is not None else state.tree_of(entity).group
     if root is not None and state.has_minimum(root):

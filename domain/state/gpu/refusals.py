@@ -78,11 +78,10 @@ def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position
 
 
 def _after_refusal(last: Refusal | None, refused: ev.NodeRefused, at: int) -> Refusal:
-    """The time for which the job skips the node doubles, up to the time for which the node has refused it."""
+    """The job skips the node for as long as the node has refused it. So that time doubles."""
     if last is None:
         return Refusal(refused.node, refused.pod, refused.reason, 1, at, at, at)
-    first = _FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED]
-    skip = min(doubled(first, last.times - 1), max(first, at - last.since_us))
+    skip = max(_FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED], at - last.since_us)
     return Refusal(refused.node, refused.pod, refused.reason, last.times + 1, at, at + skip, last.since_us)
 
 
