@@ -4,7 +4,7 @@ from collections import defaultdict
 from math import log2
 
 from failing_cluster.objects import MINUTE, Objects, Pod, read_pod
-from support.api_servers.unreliable_api_server import BindingRequest
+from support.api_servers.unreliable_api_server import BindingRequest, key_of
 
 _FREE_EVICTIONS = 5
 """How often a preemptor may evict before its pauses must show. Victims on several nodes can hang in turn."""
@@ -36,18 +36,20 @@ class SafetyJudge:
                 self._dry_runs.pop(request.pod, None)
                 if request.is_dry:
                     self._dry_runs[request.pod] = request.node
-        self._judge_bindings([each for each in requests if not each.is_dry])
+        self._judge_bindings([each for each in requests if not each.is_dry], set(map(key_of, victims)))
         for victim in victims:
             self._judge_eviction(read_pod(victim))
 
-    def _judge_bindings(self, requests: list[BindingRequest]) -> None:
+    def _judge_bindings(self, requests: list[BindingRequest], victims: set[str]) -> None:
+        """The `victims` may have been deleted just after their bindings."""
         objects = self._objects
         # Kubernetes binds one Pod at a time, so a refusal after the dry runs leaves a gang below its minimum.
         refused = {objects.pod(each.pod).job for each in requests if not each.is_accepted}
         for pod in (objects.pod(each.pod) for each in requests if each.is_accepted):
             if (free := objects.free_gpus(pod.node)) < 0:
                 raise Violation("overbooked", f"with {pod.key}, {pod.node} lacks {-free} GPUs")
-            placed = sum(each.is_active and each.uses_node for each in objects.by_job()[pod.job])
+            members = objects.by_job()[pod.job]
+            placed = sum(each.uses_node and (each.is_active or each.key in victims) for each in members)
             if placed < pod.minimum and pod.job not in refused:
                 raise Violation("below the minimum", f"{pod.job} got {placed} of {pod.minimum} Pods")
             if placed >= pod.minimum:

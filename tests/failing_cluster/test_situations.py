@@ -1,5 +1,6 @@
 """One failure at a time. Both judges watch each test."""
 
+from collections import Counter
 from itertools import pairwise
 
 import pytest
@@ -185,6 +186,19 @@ def test_a_gang_that_needs_a_refusing_node_leaves_the_healthy_nodes_to_others(cl
     cluster.submit("blue/other", work=HOUR)
     cluster.run(3 * HOUR)
     assert cluster.jobs.completed == 1
+
+
+def test_a_new_job_is_refused_only_once_by_a_node_that_its_namespace_skips(cluster_of):
+    cluster = cluster_of(2)
+    cluster.submit("red/running")
+    cluster.kubelets.break_node("n1", Fault.DENIED)
+    cluster.submit("red/first")
+    cluster.run(10 * MINUTE)
+    cluster.submit("red/second")
+    cluster.submit("blue/other")
+    cluster.run(5 * MINUTE)
+    refused = Counter(each.pod.split("-")[0] for each in cluster.told(ev.NodeRefused))
+    assert (refused["red/second"], refused["blue/other"] > 1) == (1, True)
 
 
 def test_a_refused_binding_does_not_send_a_job_to_the_end_of_its_line(cluster_of):

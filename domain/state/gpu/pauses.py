@@ -67,7 +67,7 @@ def pod_came(state: State, pod: Pod, node: str) -> None:
 def pod_bound(state: State, pod: Pod) -> None:
     """The evictions for a gang have paid once it has its minimum, also if further members still wait."""
     root = state.group_of(name := state.entity_name(pod))
-    if root is None or state.has_minimum(root):
+    if root is None or (state.has_minimum(root) and not _is_being_bound(state, name)):
         state.gpu.setbacks.preemptions.pop(name, None)
 
 

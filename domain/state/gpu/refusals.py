@@ -52,9 +52,7 @@ def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) 
     last = next((each for each in before if each.node == refused.node), None)
     if last is None or _was_placed_after(pod, last, at):
         others = [each for each in before if each is not last]
-        root = state.group_of(job)
-        was_late = root is not None and root.min_count > 1 and state.has_bound(root)
-        setbacks.refusals[job] = (*others, replace(_after_refusal(last, refused, at), was_late=was_late))
+        setbacks.refusals[job] = (*others, _after_refusal(state, job, last, refused, at))
     # 2. If the Pod is pending again, its next attempt follows.
     if (entity := state.entity_of(pod)) is not None:
         if not before:  # a preemptor whose first nodes refuse its dry run chooses other victims at once
@@ -77,12 +75,23 @@ def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position
     state.queue.put(entity)
 
 
-def _after_refusal(last: Refusal | None, refused: ev.NodeRefused, at: int) -> Refusal:
-    """The job skips the node for as long as the node has refused it. So that time doubles."""
-    if last is None:
-        return Refusal(refused.node, refused.pod, refused.reason, 1, at, at, at)
-    skip = max(_FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED], at - last.since_us)
-    return Refusal(refused.node, refused.pod, refused.reason, last.times + 1, at, at + skip, last.since_us)
+def _after_refusal(state: State, job: str, last: Refusal | None, refused: ev.NodeRefused, at: int) -> Refusal:
+    """The job skips the node for as long as the node has refused it. So that time doubles.
+
+    If other jobs of its namespace skip the node for the same reason, their time counts. Else each job of a
+    long line would find out for itself.
+    """
+    namespace, root = job.split("/")[1], state.group_of(job)
+    earlier = [] if last is None else [last.since_us]
+    for other, refusals in state.gpu.setbacks.refusals.items():
+        for each in refusals if other.split("/")[1] == namespace else ():
+            if (each.node, each.reason) == (refused.node, refused.reason) and at < each.until_us:
+                earlier.append(each.since_us)
+    since = min(earlier, default=at)
+    skip = max(_FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED], at - since) if earlier else 0
+    times = 1 if last is None else last.times + 1
+    was_late = root is not None and root.min_count > 1 and state.has_bound(root)
+    return Refusal(refused.node, refused.pod, refused.reason, times, at, at + skip, since, was_late)
 
 
 def _was_placed_after(pod: Pod, refusal: Refusal, at: int) -> bool:

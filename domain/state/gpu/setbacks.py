@@ -14,7 +14,7 @@ class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
     until_us: int
     """Until then the job skips the node. Afterwards it tries the node last."""
     since_us: int = 0
-    """The time of the first of these refusals."""
+    """Since when the node has refused the job, or other jobs of its namespace."""
     was_late: bool = False
     """Whether other members of the gang were on nodes by then."""
 
