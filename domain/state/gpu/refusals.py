@@ -82,11 +82,9 @@ def _after_refusal(state: State, job: str, last: Refusal | None, refused: ev.Nod
     long line would find out for itself.
     """
     namespace, root = job.split("/")[1], state.group_of(job)
-    earlier = [] if last is None else [last.since_us]
-    for other, refusals in state.gpu.setbacks.refusals.items():
-        for each in refusals if other.split("/")[1] == namespace else ():
-            if (each.node, each.reason) == (refused.node, refused.reason) and at < each.until_us:
-                earlier.append(each.since_us)
+    of_jobs = (some for name, some in state.gpu.setbacks.refusals.items() if name.split("/")[1] == namespace)
+    skips = (one for some in of_jobs for one in some if at < one.until_us and one.reason == refused.reason)
+    earlier = [each.since_us for each in (last, *skips) if each is not None and each.node == refused.node]
     since = min(earlier, default=at)
     skip = max(_FIRST_SKIP_US[refused.reason == ev.BINDING_REFUSED], at - since) if earlier else 0
     times = 1 if last is None else last.times + 1
