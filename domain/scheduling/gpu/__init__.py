@@ -1,4 +1,4 @@
-"""The rules of the policy `gpu`. Each is a function of the State and the time. Only holds are logged.
+"""The rules of the policy `gpu`. Each is a function of the State and the time. Holds and pauses are logged.
 
 1. Pack: `nodes/plugins/gpu_packing`     5. Keep capacity for expected members: `kept_room`, `followers`
 2. Order: `order`                        6. Cheapest victims: `cheapest_victims`, `whole_gangs`
@@ -6,5 +6,6 @@
 4. Hold nodes: `holds`, `hold_choice`    8. One rack: `rack`
 
 `reservations` combines rules 4 and 5, and `draining` chooses the nodes for both, by `expected_ends`.
+When things fail, `avoided_nodes` keeps jobs off refusing nodes, and `paying_evictions` pauses preemptors.
 `policy` says where each rule enters the cycle.
 """

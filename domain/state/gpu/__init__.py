@@ -1,4 +1,5 @@
-"""The part of a State that only the policy `gpu` needs: its record (`part`) and its `fold`.
+"""What a State remembers for the policy `gpu`: `part` has the fields, and `fold` changes them.
 
-The rules that read it are in `scheduling/gpu`.
+Holds are in `holds`, lost members in `vacancies` and `services`, and what has gone wrong in `stuck`,
+`refusals` and `pauses`. The rules that read all this are in `scheduling/gpu`.
 """
