@@ -25,7 +25,7 @@ def avoided_nodes(
     request no devices.
     """
     setbacks = state.gpu.setbacks
-    if not (setbacks.refusals or setbacks.device_errors):
+    if not setbacks.has_refusing_nodes:
         return {}
     alike = list({pod.spec.shape: pod for pod in pods}.values())
     with_devices = [pod for pod in alike if pod.spec.extended]

@@ -191,7 +191,7 @@ class StatusReporter:
     def _find_changes(self, state: State, now: int) -> None:
         """Plan a status update for each entity that has changed, and forget those that left the queue."""
         entities, has_reservations = state.queue.entities, bool(reservations(state, now))
-        has_refusals = bool(state.gpu.setbacks.refusals or state.gpu.setbacks.device_errors)
+        has_refusals = state.gpu.setbacks.has_refusing_nodes
         for name in (self._seen.keys() | self._refused.keys()) - entities.keys():
             for by_entity in (self._seen, self._due_us, self._refused, self._causes):
                 by_entity.pop(name, None)

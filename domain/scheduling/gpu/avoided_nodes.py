@@ -5,7 +5,7 @@ for as long as the node has refused it, so that it can wait for other nodes. If 
 it skips it only if a try would strand its other members. `state/gpu/refusals` keeps the records.
 """
 
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable
 from typing import Final
 
 import numpy as np
@@ -93,13 +93,6 @@ def tried_last(state: State, entity: Entity) -> list[str]:
     pause = preemption_pause(state, entity)
     refilled = (node for node in pause.refilled if node in state.nodes) if pause and pause.times else ()
     return list(dict.fromkeys((*refilled, *(each.node for each in refusals_of(state, entity)))))
-
-
-def ends_of_avoidance(state: State) -> Iterator[int]:
-    """The times at which an avoided node can be tried again without an event."""
-    setbacks = state.gpu.setbacks
-    yield from (each.until_us for each in setbacks.device_errors.values())
-    yield from (each.until_us for of_job in setbacks.refusals.values() for each in of_job)
 
 
 def leave_out(usage: NodeUsage, nodes: Iterable[str]) -> None:

@@ -90,7 +90,7 @@ class Candidate:
 
     def _is_plain(self) -> bool:
         state = self._forecast.state
-        if state.gpu.setbacks.refusals or state.gpu.setbacks.device_errors:
+        if state.gpu.setbacks.has_refusing_nodes:
             return False
         return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
 

@@ -35,12 +35,10 @@ from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import HoldPaused, NodesHeld
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.avoided_nodes import ends_of_avoidance
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
 from ganger.domain.scheduling.gpu.hold_choice import Candidate, HoldChoice, endings_before, shares_of
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
-from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import unit_priority
@@ -324,7 +322,7 @@ class _Review:
         times = [begin_of_hold(self._state, each) for each in self._contenders]
         if self._outcomes:
             times += ends_of_kept_room(self._state, self._policy)
-            times += (*ends_of_avoidance(self._state), *ends_of_pauses(self._state))
+            times += self._state.gpu.setbacks.ends()
         for name, found in self._outcomes.items():
             entity = self._state.queue.entities[name]
             if isinstance(found, HoldChoice):

@@ -3,7 +3,6 @@
 Otherwise it would evict the replacements of its victims, or the Pods of another scheduler, again and again.
 """
 
-from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.kube import messages as texts
@@ -37,7 +36,3 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
         nominations=None if times <= _PAUSES_WITH_NOMINATIONS else {},
         pauses_until=until if pause.has_evicted else None,
     )
-
-
-def ends_of_pauses(state: State) -> Iterator[int]:
-    return (each.until_us for each in state.gpu.setbacks.preemptions.values())

@@ -70,11 +70,15 @@ class GpuRules(Policy):
 
     def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         usage = room_for(self.state, entity, own, now)
-        leave_out(usage, self._avoided)
+        if self._avoided:
+            leave_out(usage, self._avoided)
         return usage
 
     def preferences(self, entity: Entity) -> Sequence[Policy]:
-        state, last = self.state, tried_last(self.state, entity)
+        state, setbacks = self.state, self.state.gpu.setbacks
+        if not (setbacks.refusals or setbacks.preemptions or entity.name in state.gpu.vacancies):
+            return ()
+        last = tried_last(state, entity)
         avoided = [last[best:] for best in range(len(last))]
         if own := nodes_to_return_to(state, entity).difference(last):
             avoided.insert(0, [node for node in state.nodes.names() if node not in own])

@@ -2,6 +2,7 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from itertools import islice
 from typing import Final
 
 import msgspec
@@ -56,7 +57,7 @@ def key_of_affinity(state: State, group: Group) -> str | None:
     members = state.members_of(group.key)
     if group.policy != "gang" or group.followers or not members.pending:
         return None
-    if all(state.pods[key].spec.peer.terms is None for key in members.pending):
+    if all(state.pods[key].spec.peer.terms is None for key in islice(members.pending, 2)):
         return None
     peers = Counter(state.pods[key].spec.peer for key in (*members.pending, *members.bound))
     namespaces = state.nodes.pods_on_nodes.namespaces

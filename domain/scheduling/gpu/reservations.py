@@ -7,14 +7,12 @@ from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     closed_nodes,
-    ends_of_avoidance,
     leave_out,
     leave_out_devices,
     skipped_by,
 )
 from ganger.domain.scheduling.gpu.holds import is_exempt, logged_holds
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room, room_of_followers
-from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.release import begins_of_releases
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
@@ -45,8 +43,7 @@ def next_timer(state: State, now: int) -> int | None:
         lambda: [
             *ends_of_kept_room(state, policy),
             *begins_of_releases(state, policy),
-            *ends_of_avoidance(state),
-            *ends_of_pauses(state),
+            *state.gpu.setbacks.ends(),
         ],
     )
     return min((at for at in timers if at > now), default=None)
@@ -79,8 +76,9 @@ def room_for(state: State, entity: Entity, own: Sequence[Pod], now: int) -> Node
         reserve(usage, other.shares)
     for leader in reserving(state, entity.priority, own):
         reserve(usage, room_of_followers(state, usage, leader))
-    leave_out_devices(usage, closed_nodes(state, entity.namespace, now))
-    leave_out(usage, (each.node for each in skipped_by(state, entity, now)))
+    if state.gpu.setbacks.has_refusing_nodes:
+        leave_out_devices(usage, closed_nodes(state, entity.namespace, now))
+        leave_out(usage, (each.node for each in skipped_by(state, entity, now)))
     return usage
 
 

@@ -21,14 +21,12 @@ from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     closed_nodes,
-    ends_of_avoidance,
     is_closed_to,
     refusals_of,
     skipped_by,
 )
 from ganger.domain.scheduling.gpu.holds import is_exempt
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
-from ganger.domain.scheduling.gpu.paying_evictions import ends_of_pauses
 from ganger.domain.scheduling.gpu.release import releasable
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
@@ -123,8 +121,7 @@ def _by_avoided_nodes(
     state: State, demand: Demand | None, by_namespace: Mapping[str, Line], now: int
 ) -> Mapping[frozenset[str], Iterable[Line]]:
     """The lines of `demand`, split by the nodes that their entities cannot use, however free these are."""
-    setbacks = state.gpu.setbacks
-    if demand is None or not (setbacks.refusals or setbacks.device_errors):
+    if demand is None or not state.gpu.setbacks.has_refusing_nodes:
         return {frozenset(): by_namespace.values()}
     found: dict[frozenset[str], list[Line]] = {}
     for namespace, line in by_namespace.items():
@@ -201,12 +198,8 @@ def _exemptions(state: State, now: int) -> object:
     moment = now if any(each.admitted_us is not None for each in holders) else None
     # So can a gang whose pause has ended. Likewise, an avoided node can be tried again.
     setbacks = state.gpu.setbacks
-    timers = (
-        *ends_of_avoidance(state),
-        *ends_of_pauses(state),
-        *(each.until_us for each in setbacks.holds.values()),
-    )
-    avoided = dict(setbacks.device_errors), sorted(at for at in timers if at > now)
+    ends = setbacks.ends()
+    avoided = ends and (dict(setbacks.device_errors), sorted(at for at in ends if at > now))
     return _timed_rules(state, now), state.policy, deadlines, moment, avoided
 
 

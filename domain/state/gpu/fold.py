@@ -56,7 +56,7 @@ def _reduce_for_pod(reduce: Reducer, state: State, payload: ev.Payload, position
     reduce_noting_vacancies(reduce, state, payload, position, at)
     if (pod := state.pods.get(key, before)) is None:
         return
-    if state.gpu.setbacks.refusals or state.gpu.setbacks.device_errors:
+    if state.gpu.setbacks.has_refusing_nodes:
         refusals.pod_changed(state, pod, position, was_placed=was_on is not None, had_started=had_started)
     is_on = pod.node if key in state.pods and not pod.terminal else None
     if was_on != is_on:

@@ -63,6 +63,18 @@ class Setbacks(msgspec.Struct, array_like=True):
     holds: dict[str, Pause] = {}
     """Both by the name of the entity."""
 
+    @property
+    def has_refusing_nodes(self) -> bool:
+        return bool(self.refusals or self.device_errors)
+
+    def ends(self) -> list[int]:
+        """The times at which a node can be tried again, or a pause ends, without an event."""
+        if not (self.refusals or self.device_errors or self.preemptions or self.holds):
+            return []
+        refusals = (each for of_job in self.refusals.values() for each in of_job)
+        pauses = (*self.preemptions.values(), *self.holds.values())
+        return [each.until_us for some in (refusals, self.device_errors.values(), pauses) for each in some]
+
     def copy(self) -> "Setbacks":
         return Setbacks(*map(dict, msgspec.structs.astuple(self)))
 

@@ -17,6 +17,8 @@ from ganger.domain.state.state import State
 
 def newly_stuck(state: State, now: int) -> list[PodStuck]:
     """The events for the Pods that are stuck at `now`, and have no such event yet."""
+    if not state.gpu.terminating:
+        return []
     due = sorted((pod for pod, at in _not_yet_stuck(state) if at <= now), key=lambda pod: pod.arrival)
     return [
         PodStuck(
@@ -32,12 +34,14 @@ def newly_stuck(state: State, now: int) -> list[PodStuck]:
 
 def next_stuck(state: State) -> int | None:
     """When the next terminating Pod will be stuck unless it stops. The time can be in the past."""
+    if not state.gpu.terminating:
+        return None
     return min((at for _, at in _not_yet_stuck(state) if at <= LATEST), default=None)
 
 
 def _not_yet_stuck(state: State) -> Iterator[tuple[Pod, int]]:
     part = state.gpu
-    if not part.terminating or part.policy is None or (after := part.policy.stuck_after_us) is None:
+    if part.policy is None or (after := part.policy.stuck_after_us) is None:
         return
     for key in part.terminating:
         pod = state.pods[key]

@@ -270,8 +270,9 @@ def _store_vacancies(
     if root is None or not state.has_bound(root):
         found = Vacancies(tuple(each for each in found.expected if _is_awaited(state, each, at)))
     elif is_certain:
-        more = Counter(dict(found.succeeded))
-        more.subtract(stuck_members(state))
+        more = dict(found.succeeded)
+        if state.gpu.setbacks.stuck:
+            more |= {group: more.get(group, 0) - count for group, count in stuck_members(state).items()}
         is_short = not state.has_minimum(root, more)
         since = at if found.short_us is None else found.short_us
         found = replace(found, short_us=since if is_short else None)

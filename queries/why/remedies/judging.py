@@ -58,7 +58,7 @@ def doubts_placement(finding: Finding) -> bool:
 def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:
     """`remedy` is not enough if the job then needs a node that refuses it, or the room of a stuck Pod."""
     setbacks = case.state.gpu.setbacks
-    if not (remedy.proved and (setbacks.stuck or setbacks.refusals or setbacks.device_errors)):
+    if not (remedy.proved and (setbacks.stuck or setbacks.has_refusing_nodes)):
         return remedy
     from ganger.queries.why.case.planned_pods import planned
 
