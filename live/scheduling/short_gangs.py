@@ -25,6 +25,8 @@ class ShortGangs:
 
     def __init__(self) -> None:
         self.sentences: dict[str, str] = {}
+        self._uids: dict[str, str] = {}
+        """Of the groups in `sentences`, since a new gang can have the name and the sentence of an old one."""
         self._suspects: dict[str, None] = {}
         self._due_us = 0
 
@@ -63,10 +65,11 @@ class ShortGangs:
                 if count < root.min_count:
                     parts = "Pods" if root.kind == POD_GROUP else "groups"
                     sentence = f"the gang is below its minimum: {count} of {root.min_count} {parts} are bound"
-            if sentence != self.sentences.pop(name, ""):
+            uid = root.uid if root is not None and sentence else ""
+            if (sentence, uid) != (self.sentences.pop(name, ""), self._uids.pop(name, "")):
                 changed.append(name)
             if sentence:
-                self.sentences[name] = sentence
+                self.sentences[name], self._uids[name] = sentence, uid
         return changed
 
 

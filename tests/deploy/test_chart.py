@@ -31,6 +31,7 @@ SETTINGS = {
     "holdFactor": 1.5,
     "holdForLostMember": "never",
     "releaseShortGangAfter": "1m",
+    "stuckAfter": "5m",
 }
 PLACE = {
     "nodeSelector": {"pool": "system"},

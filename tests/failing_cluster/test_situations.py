@@ -137,7 +137,7 @@ def test_the_capacity_of_a_failed_gang_is_free_when_its_job_is_deleted(cluster_o
     cluster.run(SECOND)
     cluster.jobs.delete(train)
     cluster.run(0)
-    assert cluster.nodes_of(small) == ["n0"]
+    assert (cluster.nodes_of(small), cluster.world.state.gpu.vacancies) == (["n0"], {})
 
 
 def test_the_capacity_of_a_failed_gang_is_free_after_hold_for_lost_member(cluster_of):

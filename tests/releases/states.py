@@ -15,7 +15,7 @@ from ganger.worker.cluster import Cluster
 
 _PARTS = (
     "position at config observed listed pods groups composites node_records absent priority_classes budgets"
-    " nominated evicted assumed vacancies"
+    " nominated evicted assumed"
 ).split()
 _RENAMED = {"hold": "gate"}
 """The names that fields of a release have today. Snapshots store no names."""
@@ -30,6 +30,9 @@ def states(cluster: Cluster) -> Iterator[State]:
 
 def described(state: State) -> dict[str, Any]:
     parts = {name: getattr(state, name) for name in _PARTS}
+    # Earlier releases have vacancies in the State itself, and only for gangs with Pods on nodes.
+    vacancies = getattr(state, "gpu", state).vacancies.items()
+    parts["vacancies"] = {name: each for name, each in vacancies if state.bound_below(*name.split("/", 1))}
     parts["queue"] = state.queue.entities
     parts["nodes"] = {name: state.nodes.facts(name) for name in state.node_records}
     parts["read_objects"] = {key: each for kind in state.read_objects.values() for key, each in kind.items()}

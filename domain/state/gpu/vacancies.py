@@ -20,7 +20,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import final_controller_of, owner_of
+from ganger.domain.state.wanted_pods import final_controller_of, owner_of, will_replace
 
 
 class _BoundMember(NamedTuple):
@@ -54,6 +54,8 @@ def reduce_noting_vacancies(
             services.replica_bound(state, str(now.pod.service), now.pod, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
         services.object_changed(state, payload, at)
+        if isinstance(payload, ev.ObjectGone):  # a later job of the same name has lost nothing
+            _drop_expired(state, at)
 
 
 def _reduce_for_gangs(
@@ -111,7 +113,7 @@ def _reduce_for_gangs(
 
 
 def _drop_expired(state: State, at: int) -> None:
-    """Forget the gangs without Pods on nodes whose vacancies are over."""
+    """Forget the gangs without Pods on nodes whose vacancies are over, or whose jobs have ended."""
     for name in [name for name, found in state.gpu.vacancies.items() if found.expected]:
         if (root := state.group_of(name)) is None or not state.has_bound(root):
             _store_vacancies(state, name, at)
@@ -283,7 +285,7 @@ def _store_vacancies(
 def _is_awaited(state: State, lost: Vacancy, at: int) -> bool:
     """Whether a gang without Pods on nodes remembers `lost`."""
     keep_us = state.policy and state.policy.hold_for_lost_member_us
-    if not keep_us or lost.node is None or lost.is_preempted or not (lost.controller or lost.owner):
+    if not keep_us or lost.node is None or lost.is_preempted or not will_replace(state.read_objects, lost):
         return False
     return lost.pod in state.gpu.terminating if lost.since_us is None else at < lost.since_us + keep_us
 

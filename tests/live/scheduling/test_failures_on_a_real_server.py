@@ -325,7 +325,10 @@ def test_a_gang_leaves_the_node_to_which_it_cannot_be_bound(world: World, refusi
     world.create(job("train", 2, gpu=4))
     members = world.running("train", 2)
     assert refusing not in nodes_of(members)
-    assert any("guard" in note for each in members for note in world.events(each, "FailedScheduling"))
+    wait_until(
+        lambda: any(refusing in note for each in members for note in world.events(each, "NodeAvoided")),
+        "an Event names the avoided node",
+    )
 
 
 # The members of a gang are not alike.
