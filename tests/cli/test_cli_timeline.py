@@ -87,7 +87,9 @@ def test_a_file_is_a_cluster_and_not_a_moment(tmp_path: Path, ganger: Ganger) ->
     ("words", "told"),
     [
         pytest.param(["--from", "x"], "'x' must be a position", id="no such moment"),
-        pytest.param(["--from", "1", "--from", "2"], "give one point in time with", id="two moments"),
+        pytest.param(
+            ["--from", "1", "--from", "2"], "give one point in time with --since or --from", id="two moments"
+        ),
         pytest.param(["--from", "3", "--to", "1"], "is before the start", id="backwards"),
         pytest.param(["--to", "9999"], "position 9999 is in the future", id="the future"),
         pytest.param(["podgroup/none"], '"none" not found', id="no such object"),
