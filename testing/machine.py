@@ -112,12 +112,12 @@ class ClusterMachine(RuleBasedStateMachine):
     def begin(self, contest: Action, data: st.DataObject) -> None:
         """Each run begins with decisions in which the scores matter. Later the cluster is mostly full.
 
-        These are checked before more is drawn, so that Hypothesis has little to shrink if they differ.
+        `teardown` repeats them. A check here would end some runs of a random scheduler before their next
+        draw, and Hypothesis would then report only that the runs draw differently.
         """
         self.cluster.apply(self.classes)
         contest.on(self)
         self.worker.advance(self.clock, self.clock.now())
-        assert_deterministic(self._log, self._processes)
         self.act(data.draw(st.lists(ASKED, min_size=1, max_size=3), label="changes"))
 
     @rule(asked=st.lists(ASKED, min_size=1, max_size=4))

@@ -4,12 +4,14 @@ import os
 import subprocess
 import sys
 from contextlib import closing
+from itertools import count
 from pathlib import Path
 from typing import ClassVar
 
 import pytest
 from hypothesis import Phase, seed, settings
-from hypothesis.stateful import invariant, run_state_machine_as_test
+from hypothesis.stateful import initialize, invariant, run_state_machine_as_test
+from hypothesis.strategies import data, just
 from msgspec.structs import replace
 
 from examples.any_order import SETTINGS
@@ -23,7 +25,7 @@ from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing import decisions, folds
-from ganger.testing.actions import ConfigureScheduler
+from ganger.testing.actions import Apply, ConfigureScheduler
 from ganger.testing.determinism import (
     Processes,
     assert_decides_alike,
@@ -39,6 +41,7 @@ from ganger.testing.manifests import configuration, node, pod, priority_class
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.plugins import assert_same_answers
 from ganger.testing.policy import assert_policy_holds
+from ganger.testing.strategies import SOME_CONTESTS
 from support.commands.forking import search_path
 from support.objects import planted_faults as faults
 from support.paths import REPO, TESTS
@@ -126,6 +129,23 @@ def test_the_machine_finds_a_random_score(sqlite_store, score, number):
     failure = getattr(raised.value, "exceptions", [raised.value])[0]
     assert failure.difference.unequal.field.endswith("node")
     assert f"--plugin support.objects.planted_faults:{score.name}" in failure.command
+
+
+def test_the_machine_finds_a_score_that_is_random_only_in_later_runs(sqlite_store, monkeypatch):
+    runs = count(1)
+
+    class Later(ClusterMachine):
+        def __init__(self, store, *, processes):
+            if next(runs) == 3:
+                monkeypatch.setattr(faults.SoundScore, "rate", faults.RandomScore.rate)
+            super().__init__(store, processes=processes)
+
+        @initialize(contest=just(Apply(SOME_CONTESTS[0])), data=data())
+        def begin(self, contest, data):
+            super().begin(contest, data)
+
+    failure = failure_of(run_machine, sqlite_store, score=faults.SoundScore, machine=Later)
+    assert failure.difference.unequal.field.endswith("node")
 
 
 def test_the_machine_passes_with_a_sound_score_and_keeps_its_configuration(sqlite_store, processes):
