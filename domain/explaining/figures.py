@@ -26,7 +26,7 @@ class VerdictKind(enum.StrEnum):
     SCHEDULED = "Scheduled"
     """On a node, or finished; for a group: no member waits."""
     PARTLY_SCHEDULED = "PartlyScheduled"
-    """Some members are on nodes and others wait."""
+    """Some members are on nodes, and others wait or are missing for the minimum."""
     PENDING = "Pending"
     """In the queue and not yet tried."""
     GATED = "Gated"

@@ -19,6 +19,7 @@ from ganger.live.observing.verdicts import GATED
 from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.queries.why.answer.conclusions import Status
 from ganger.queries.why.answer.explanation import SchedulerVerdict
+from ganger.queries.why.case.absent_members import shortfall_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
@@ -36,6 +37,8 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> St
         if unit is not None and status.verdict is VerdictKind.GATED and is_admitted(case):
             notes = (("its Workload is admitted",), *status.notes)
             status = replace(status, verdict=VerdictKind.PENDING, notes=notes)
+        if status.verdict is VerdictKind.SCHEDULED and case.once(shortfall_of) is not None:
+            status = replace(status, verdict=VerdictKind.PARTLY_SCHEDULED)
         status = _at_another_stage(case, status, analysis, findings)
     elif not unit.is_logged:
         status = _as_reported(unit, status, findings)

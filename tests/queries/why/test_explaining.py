@@ -176,7 +176,7 @@ def test_a_gang_that_runs_on_below_its_minimum_names_its_newest_victim(bound: Li
     high = {"priorityClassName": "high"}
     bound.apply(priority_class("high", 100), pod("vip", gpu=8, **high)).settle()
     told = bound.why(GANG)
-    assert told.verdict is VerdictKind.SCHEDULED
+    assert told.verdict is VerdictKind.PARTLY_SCHEDULED
     assert told.note == "1 member running, 1 fewer than its minimum of 2, none pending"
     assert told.evicted is not None
     assert told.evicted.by == "Pod/default/vip"

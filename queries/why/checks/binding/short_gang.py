@@ -1,19 +1,26 @@
-"""A gang that ganger schedules has Pods on nodes, but fewer than it needs."""
+"""A gang has Pods on nodes, but fewer than it needs."""
 
 from collections.abc import Iterator
+from typing import Final
 
-from ganger.domain.findings.finding import Effect, Finding
-from ganger.domain.kube.wording import so_many
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import POD_GROUP
+from ganger.live.jobs.owners import owner_of
+from ganger.queries.why.case.absent_members import Shortfall, shortfall_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice
+
+_SUMMARY: Final = ("its gang is below its minimum",)
 
 
 class ShortGang(Check):
     codes = ("binding.short",)
 
     def run(self, case: Case) -> Iterator[Finding]:
+        if not case.job.parts and (short := case.once(shortfall_of)) is not None:
+            yield _lacks_members(case, short)  # of a single job, the checks of its controller tell
         entity = None if case.unit is None else case.unit.entity
         root = case.state.group_of(entity.name) if entity is not None and entity.is_short else None
         if root is None:
@@ -23,7 +30,7 @@ class ShortGang(Check):
         yield Finding(
             code=self.codes[0],
             status=Effect.WAITS,
-            summary=("its gang is below its minimum",),
+            summary=_SUMMARY,
             clauses=(
                 (f"it has {bound} on nodes, and needs {needs}",),
                 ("it is retried before other gangs of its priority",),
@@ -31,6 +38,32 @@ class ShortGang(Check):
             remedies=advice("deleteMembers", "to free the nodes meanwhile, suspend or delete the job"),
             results_from=("binding.failed",),
         )
+
+
+def _lacks_members(case: Case, short: Shortfall) -> Finding:
+    """No member waits for a node, so the gang needs new Pods."""
+    needs, noun = short.group.min_count, "Pod" if short.group.kind == POD_GROUP else "group"
+    lacking = needs - short.counted
+    stands = "are bound or have succeeded" if short.has_succeeded else "are bound"
+    has = f"{short.counted} of {so_many(needs, noun)} {stands}, and it lacks {so_many(lacking, noun)}"
+    missing = number_of(lacking, "the missing Pod", f"the {lacking} missing Pods")
+    if short.group.kind != POD_GROUP:
+        missing = "the missing Pods"
+    manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
+    if any(owner_of(each["metadata"]) for each in manifests):
+        status, why = Effect.WAITS, "no Pod of the gang is pending"
+        step = f"if that lasts, find out why its controllers do not create {missing}"
+    else:
+        status, why = Effect.BLOCKS, "its Pods have no controller that would replace a lost Pod"
+        step = f"create {missing}"
+    return Finding(
+        code="binding.short",
+        status=status,
+        summary=_SUMMARY,
+        clauses=((has,), (why,)),
+        remedies=advice("nextStep", step),
+        results_from=(Stage.STARTUP,),
+    )
 
 
 CHECK = ShortGang()

@@ -1,0 +1,43 @@
+"""A gang that has Pods on nodes and none that waits, but is below its minimum."""
+
+from collections import Counter
+from typing import NamedTuple
+
+from ganger.domain.state.objects import Group
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.trial.overdue_pods import is_overdue
+
+
+class Shortfall(NamedTuple):
+    """`counted` Pods of `group` count toward its minimum; for a CompositePodGroup, they are whole groups."""
+
+    group: Group
+    counted: int
+    has_succeeded: bool
+    """Whether a member has succeeded."""
+
+
+def shortfall_of(case: Case) -> Shortfall | None:
+    """None if the group has its minimum, or if its job wants no more Pods, as near the end of a batch Job.
+
+    Members that have succeeded count. Members that are stuck in Terminating do not.
+    """
+    state, job, group = case.state, case.job, case.record
+    if not isinstance(group, Group) or (job.needed is not None and not job.missing):
+        return None
+    if state.entity_with(group.kind, group.key) is not None:
+        return None
+    bound = state.bound_below(group.kind, group.key)
+    if not bound or any(pod.assumed is not None for pod in bound):
+        return None
+    working = Counter(pod.group for pod in bound if not is_overdue(state, pod, case.now))
+    tree = state.forest.tree(group)
+    if tree.has_minimum(working.__getitem__):
+        return None
+    succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+    if (known := state.gpu.vacancies.get(state.forest.entity_name(group.key, group.kind))) is not None:
+        for leaf, count in known.succeeded:  # the policy `gpu` also knows those that were deleted since
+            succeeded[leaf] = max(succeeded[leaf], count)
+    counted = tree.toward_minimum(lambda leaf: working[leaf] + succeeded[leaf])
+    has_succeeded = any(succeeded[leaf.group.key] for leaf in tree.leaves())
+    return Shortfall(group, counted, has_succeeded) if counted < group.min_count else None
