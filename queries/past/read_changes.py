@@ -12,7 +12,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Audience, Ref, joined, refs_in
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.wording import so_many
-from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload
+from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted
 from ganger.live.jobs.reader import JobFacts
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
@@ -50,9 +50,13 @@ class ReadChanges:
         self._asked = Ref.of(subject)
         self._admissions = AdmissionTeller(cluster)
         self._facts: dict[str, JobFacts] = {}
+        self._deleted_uids: set[str] = set()
+        """A late Event about such a Pod says nothing of another Pod with its name."""
 
     def of(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
         """None if `payload`, which is that of `stored`, is about another kind."""
+        if isinstance(payload, PodDeleted):
+            self._deleted_uids.add(payload.uid)
         if not isinstance(payload, ObjectObserved | ObjectGone):
             return None
         ref = Ref.of(f"{payload.kind.partition('.')[0]}/{payload.key}")
@@ -65,9 +69,8 @@ class ReadChanges:
             about = manifest["about"]
             words = f"{manifest['reason']}: {manifest['message']}"
             of = self._of(Ref(about["kind"], ref.namespace, about["name"]))
-            return ReadChange(
-                f"{manifest['by'] or 'an Event'} says{of}: {words}", True, (about["kind"], words)
-            )
+            text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
+            return ReadChange(text, about.get("uid") not in self._deleted_uids, (about["kind"], words))
         if payload.kind == POD_STATUS.name:
             words = "; ".join(_troubles(manifest["status"]))
             of = self._of(Ref("Pod", ref.namespace, ref.name))

@@ -2,7 +2,8 @@
 
 Events of one type in one batch are a run, also with others between them. Attempts in a row with the same
 result are a run, and so is what another program says again. Only other attempts and verdicts may stand
-between those. A recorder ends a batch at any moment, so there a batch lasts until a pause.
+between those. A recorder ends a batch at any moment, so there a batch lasts until a pause. The events of
+a Pod never join a run of the Pod that it replaces, unless they repeat a result in a row.
 """
 
 import re
@@ -22,6 +23,7 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.queries.past.admissions import Turn
 from ganger.queries.past.history import attempt_in, phase_in
 from ganger.queries.past.read_changes import ReadChange, ReadChanges
+from ganger.queries.story.generations import Generations
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -191,24 +193,25 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
     runs: list[Run] = []
     in_batch: dict[Hashable, Run] = {}
     in_row: dict[Hashable, tuple[Hashable, Run]] = {}
-    last_batch, last_at = 0, 0
+    last_batch, last_at, generations = 0, 0, Generations()
     for stored in events:
         payload, batch = CURRENT.event(stored.type, stored.line).payload, decode_line(stored.line).batch
         if batch != last_batch and not (is_observed and stored.at - last_at <= _PAUSE_US):
             in_batch.clear()
+            generations = Generations()
         last_batch, last_at = batch, stored.at
         found = None
         if isinstance(payload, ev.GroupAttempted):
             found = payload if payload.same_as is None else findings_at(payload.same_as)
         change = changes.of(payload, stored)
         voice, result = _result(payload, found, change)
-        earlier = in_row.get(voice)
+        earlier, alike = in_row.get(voice), (stored.type, result, generations.of(payload))
         if earlier is not None and earlier[0] == result:
             run = earlier[1]
-        elif earlier is None and (stored.type, result) in in_batch and (change is None or voice is not None):
-            run = in_batch[stored.type, result]
+        elif earlier is None and alike in in_batch and (change is None or voice is not None):
+            run = in_batch[alike]
         else:
-            run = in_batch[stored.type, result] = Run(stored, batch, stored.position, found, change)
+            run = in_batch[alike] = Run(stored, batch, stored.position, found, change)
             runs.append(run)
         run.payloads.append(payload)
         if batch == run.batch:

@@ -1,0 +1,64 @@
+"""A Pod and its replacement are told apart, also if they have one name and no pause lies between them."""
+
+import pytest
+
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.story.excerpt import Excerpt
+from ganger.queries.story.story import story_of
+from support.objects.build import node
+from support.objects.job_objects import TEMPLATE, made, owned
+from support.questions.creating import thing
+from support.running.observed import added, observed
+
+REJECTED = {"phase": "Failed", "reason": "UnexpectedAdmissionError", "message": "Pod was rejected"}
+
+
+def life(owner, name, uid, node_name, status):
+    pod = owned(thing("Pod", name, spec=TEMPLATE["spec"], status={"phase": "Pending"}), owner)
+    pod["metadata"]["uid"] = uid
+    bound = pod | {"spec": pod["spec"] | {"nodeName": node_name}}
+    ended = [("DELETED", bound | {"status": status})] if status is REJECTED else []
+    changes = [("ADDED", pod), ("MODIFIED", bound), ("MODIFIED", bound | {"status": status}), *ended]
+    return [{"type": change, "object": each} for change, each in changes]
+
+
+def story(tmp_path, owner, changes):
+    with observed(tmp_path, [*added(node("n0"), node("n1"), owner), *changes]) as cluster:
+        return story_of(Excerpt(cluster, Ref("StatefulSet", "team", "db"))).items
+
+
+@pytest.mark.parametrize("successor", ["db-0", "db-1"], ids=["same name", "other name"])
+def test_the_replacement_is_told_after_the_pod_that_it_replaces(tmp_path, successor):
+    db = made("StatefulSet", "db", replicas=1, template=TEMPLATE)
+    first = life(db, "db-0", "old", "n0", REJECTED)
+    second = life(db, successor, "new", "n1", {"phase": "Running"})
+    late = thing(
+        "Event",
+        "db-0.1",
+        involvedObject={"kind": "Pod", "namespace": "team", "name": "db-0", "uid": "old"},
+        type="Warning",
+        reason="NodeAvoided",
+        message="its job now avoids n0",
+        source={"component": "ganger"},
+    )
+    items = story(tmp_path, db, [*first, second[0], *added(late), *second[1:]])
+    assert [each.text for each in items[2:] if each.type != "ObjectObserved"] == [
+        "Pod db-0 bound to n0",
+        "Pod db-0 is Failed",
+        "Pod db-0 deleted from n0",
+        f"Pod {successor} bound to n1",
+    ]
+    assert [each.findings[0].code for each in items if each.findings] == ["startup.rejected"]
+
+
+def test_pods_that_are_replaced_in_turn_are_still_told_together(tmp_path):
+    db = made("StatefulSet", "db", replicas=3, template=TEMPLATE)
+    old = [life(db, f"db-{each}", f"old-{each}", "n0", REJECTED) for each in range(3)]
+    new = [life(db, f"db-{each}", f"new-{each}", "n1", {"phase": "Running"}) for each in range(3)]
+    started = [one[step] for step in range(2) for one in old]
+    replaced = [change for one, other in zip(old, new, strict=True) for change in (*one[2:], *other)]
+    texts = [each.text for each in story(tmp_path, db, [*started, *replaced])]
+    assert [each for each in texts if "bound" in each] == [
+        "3 Pods were bound to n0",
+        "3 Pods were bound to n1",
+    ]
