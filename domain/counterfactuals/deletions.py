@@ -171,12 +171,13 @@ def delete_owners(context: SearchContext, pods: Iterable[Pod]) -> Remedy:
 
 
 def _unit_of(context: SearchContext, pod: Pod) -> _Unit:
-    """The unit of `pod`, which runs."""
+    """The unit of `pod`, which runs. It lacks the Pods that are being deleted already."""
     state, subject = context.state, context.state.entity_name(pod)
     kind, _, key = subject.partition("/")
     members = () if kind == "Pod" else map(state.members_of, state.leaves_of(kind, key))
     keys = {pod.key, *(key for each in members for key in (*each.bound, *each.pending, *each.foreign))}
-    pods = sorted((state.pods[key] for key in keys), key=lambda each: (each.arrival, each.key))
+    left = (each for each in map(state.pods.__getitem__, keys) if each.deletion is None)
+    pods = sorted(left, key=lambda each: (each.arrival, each.key))
     running = [each for each in pods if each.node is not None]
     priority = max(each.spec.priority for each in running)
     return _Unit(subject, priority, tuple(pods), len(running), context.claims.held_by(running))

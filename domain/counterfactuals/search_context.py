@@ -105,8 +105,8 @@ class SearchContext:
         return ProtectedPods(self.state, self.waiting, self.workload_of)
 
     def may_delete(self, pod: Pod) -> bool:
-        """Whether `pod` is of another job, and neither this job nor the cluster may need it."""
-        return not (self.is_own(pod) or self._protected.include([pod]))
+        """Whether `pod` is of another job, not terminating, and not needed by this job or the cluster."""
+        return pod.deletion is None and not (self.is_own(pod) or self._protected.include([pod]))
 
     def recreated_pods(self, pods: Iterable[Pod], rewrite: Rewrite) -> RecreateObjects:
         """The edit that deletes `pods` and creates them again, changed by `rewrite`."""

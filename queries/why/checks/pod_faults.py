@@ -72,14 +72,6 @@ def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
     return (Remedy(kind=kind, phrase=(text,), commands=commands),)
 
 
-def is_overdue(case: Case, pod: Pod) -> bool:
-    """Whether `pod` is logged as stuck, or is past its grace period by a minute: a kubelet needs time."""
-    if pod.key in case.state.gpu.setbacks.stuck:
-        return True
-    deletion = pod.deletion
-    return deletion is not None and case.now > deletion.at + (deletion.grace + 60) * SECOND
-
-
 def pods_needed(job: JobView) -> int | None:
     """How many Pods are enough. Where the object of the job does not tell, its only gang does."""
     if job.needed is None and len(job.groups) == 1:

@@ -23,6 +23,7 @@ from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.awaited.examined import standstills_among
 from ganger.queries.why.remedies.preemptors import has_preempted_it
+from ganger.queries.why.trial.overdue_pods import is_overdue
 
 _OPEN_NODES: Final = frozenset(("addNodes", "repairDevices", "uncordon", "untaint"))
 """Kinds of remedy that give all Pods the nodes in their `subjects`, or nodes like them."""
@@ -32,12 +33,18 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     """`remedy` with its `loses` and `gains`; None if it ends a Pod of the job itself, or a protected one.
 
     The job's own preemptor is never stopped. Where it will end by itself, the remedy is to wait for that.
-    No remedy waits for a job that is at a standstill.
+    No remedy waits for a job that is at a standstill, or deletes a job whose Pods are all terminating.
+    A test removes a deleted Pod at once, so it proves nothing if that Pod is stuck.
     """
     if remedy.kind == "waitForJobs" and _names_stalled_job(case, remedy):
         return None
     ended = _ended(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
+    if any(pod.deletion for pod in ended):
+        if is_forced and any(all(pod.deletion for pod in pods) for pods in _by_job(case, ended).values()):
+            return None
+        if any(is_overdue(case.state, pod, case.now) for pod in ended):
+            remedy = replace(remedy, proved=False)
     stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
     rooms = _rooms(case, remedy, stopped if is_forced else ())  # a preemptor takes the room itself
     if not ended and not rooms:

@@ -37,6 +37,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.queries.why.trial.deadlines import interrupted_by
 from ganger.queries.why.trial.hopeless import Demands, HopelessEntities
+from ganger.queries.why.trial.overdue_pods import is_overdue
 from ganger.queries.why.trial.setbacks import prolong_setbacks
 from ganger.worker.cluster import Cluster
 
@@ -158,8 +159,7 @@ class Trial:
         state, end, self.line = self.state, self.now + LONGEST, None
         self._append(newly_stuck(state, self.now))
         prolong_setbacks(state, self.now, end + 1)
-        stuck = state.gpu.setbacks.stuck
-        changing = [key for key in starting_or_ending(state.pods.values()) if key not in stuck]
+        changing = [key for key in starting_or_ending(state.pods.values()) if not self._is_stuck(key)]
         for key in () if run_times else changing:
             _run_on(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
@@ -195,6 +195,13 @@ class Trial:
             kubelet.observe(state, events)
             controllers.observe(state, events)
         return tuple(evicted)
+
+    def _is_stuck(self, key: str) -> bool:
+        """A simulated kubelet stops every Pod in time, so there only the policy gives up on a Pod."""
+        state = self.state
+        if state.observed is None:
+            return key in state.gpu.setbacks.stuck
+        return is_overdue(state, state.pods[key], self.now)
 
     def _next_batch(self, hopeless: HopelessEntities) -> Sequence[Payload]:
         """That of the next decision; empty if nothing is due."""

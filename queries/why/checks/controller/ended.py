@@ -14,7 +14,7 @@ from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts, metadata_of, top_facts
-from ganger.queries.why.checks.pod_faults import is_overdue
+from ganger.queries.why.trial.overdue_pods import is_overdue
 
 
 class EndedCheck(Check):
@@ -68,7 +68,7 @@ def _restarts(case: Case, part: JobPart) -> Finding:
         clauses.append(("still terminating: ", *few_of((ref,) for ref in refs)))
         phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
         remedies = (Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on("describe", refs[0]),)),)
-    is_stuck = any(is_overdue(case, pod) for pod in leaving)
+    is_stuck = any(is_overdue(case.state, pod, case.now) for pod in leaving)
     return Finding(
         code="controller.restarts",
         status=Effect.BLOCKS if is_stuck else Effect.WAITS,

@@ -83,6 +83,8 @@ class PodsNotMadeCheck(Check):
                 remedies=(heed,),
             )
             return
+        if _terminating(case) >= missing:
+            summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'is', 'are')} terminating",)
         why: list[Phrase] = [(delay,)] if delay else _signs(case, READER_OF[top.declared.name].makes_first)
         if delay is not None and (probe := failed_probe(case)):
             why.append(probe[0])
@@ -112,10 +114,14 @@ def _signs(case: Case, group: str) -> list[Phrase]:
     return []
 
 
+def _terminating(case: Case) -> int:
+    return sum(pod.deletion is not None and not pod.terminal for pod in case.job.pods)
+
+
 def _delays(case: Case) -> Iterator[str]:
     """The reasons for which a controller that is well waits."""
     job = case.job
-    if leaving := sum(pod.deletion is not None and not pod.terminal for pod in job.pods):
+    if leaving := _terminating(case):
         yield f"it may wait for the end of {so_many(leaving, 'terminating Pod')}"
     for _, facts in going_parts(case):
         if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):

@@ -17,10 +17,11 @@ from ganger.domain.state.state import State
 from ganger.live.jobs.per_state import once_per_state
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice, is_overdue, pods_needed, unbound_pods
+from ganger.queries.why.checks.pod_faults import advice, pods_needed, unbound_pods
 from ganger.queries.why.checks.scheduling.empty_nodes import fits_alone
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import avoided_by
+from ganger.queries.why.trial.overdue_pods import is_overdue
 
 _OF_NODES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
 _BACK: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
@@ -37,7 +38,7 @@ class StuckHolders(Check):
             return
         if cause.kind is not CauseKind.RESOURCES and not logged:
             return
-        stuck = [pod for pod in _leaving(state) if is_overdue(case, pod)]
+        stuck = [pod for pod in _leaving(state) if is_overdue(state, pod, case.now)]
         if not (holders := _in_the_way(case, stuck)):
             return
         who = number_of(len(holders), "a Pod that is", "Pods that are")

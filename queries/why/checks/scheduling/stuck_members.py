@@ -1,4 +1,4 @@
-"""Under the policy `gpu`: a Pod of the job itself was deleted and does not stop, so it is a lost member."""
+"""A Pod of the job itself was deleted and does not stop, so it is a lost member."""
 
 from collections.abc import Iterator
 
@@ -9,16 +9,18 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import LONGEST_REPLACEMENT_US, pods_needed
 from ganger.queries.why.checks.scheduling.stuck_holders import steps_for_stuck, why_stuck
+from ganger.queries.why.trial.overdue_pods import is_given_up, is_overdue
 
 
 class StuckMembers(Check):
     codes = ("scheduling.memberStuck",)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if not (logged := case.state.gpu.setbacks.stuck):
-            return
-        job = case.job
-        if not (stuck := [pod for pod in job.bound if pod.key in logged]):
+        state, job = case.state, case.job
+        stuck = [pod for pod in job.bound if is_given_up(state, pod)]
+        if job.missing and state.observed is not None:  # under any scheduler, its controller may wait for it
+            stuck = [pod for pod in job.bound if is_overdue(state, pod, case.now)]
+        if not stuck:
             return
         working = sum(pod.deletion is None for pod in job.bound)
         wants_more = job.missing or job.pending or not job.parts
@@ -36,9 +38,9 @@ class StuckMembers(Check):
             code=self.codes[0],
             status=Effect.BLOCKS if is_unreplaced else Effect.WAITS,
             summary=(f"{who} {number_of(count, 'is', 'are')} stuck in Terminating",),
-            clauses=(why_stuck(case.state, stuck), (then,)),
+            clauses=(why_stuck(state, stuck), (then,)),
             objects=tuple(Ref.of(pod.subject) for pod in stuck[:3]),
-            remedies=steps_for_stuck(case.state, stuck),
+            remedies=steps_for_stuck(state, stuck),
         )
 
 
