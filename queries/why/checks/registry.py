@@ -56,6 +56,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "scheduler_name",
         "rollout",
         "deadlock",
+        "class_resources",
         "missing_resource",
         "gpu_memory",
         "kai_eviction",
