@@ -37,8 +37,7 @@ def with_turn(case: Case, findings: Sequence[Finding]) -> list[Finding]:
         if main.code == "queue.topology":
             main = replace(main, clauses=(*main.clauses, *_users_of_flavor(queued)))
     elif main.code in _OF_NODES and main.resource and not main.never:
-        clauses = list(_line_for_nodes(case, main.resource))
-        is_in_line = bool(clauses)
+        clauses, is_in_line = _line_for_nodes(case, main.resource)
         main = main.with_early_clauses(clauses)
     else:
         return list(findings)
@@ -54,11 +53,14 @@ def _passes_in_time(finding: Finding) -> bool:
     return finding.status is not Effect.UNKNOWN or finding.is_about_unread
 
 
-def _line_for_nodes(case: Case, resource: str) -> Iterator[Phrase]:
-    """Nothing if no other job waits for `resource` on the nodes that this job may use."""
+def _line_for_nodes(case: Case, resource: str) -> tuple[list[Phrase], bool]:
+    """The clauses about other jobs that wait for `resource` on the nodes that this job may use.
+
+    Also whether one of them can come first, which takes at least the priority of this job.
+    """
     state, pods = case.state, case.job.pending
     if case.unit is None or (own := case.unit.entity) is None or not pods:
-        return
+        return [], False
     usage = state.nodes.for_cycle()
     asking = next((pod for pod in pods if pod.spec.shape.requested(resource)), pods[0])
     allowed, own_job = eligibility(usage, asking.spec.shape).allowed, job_of(case.cluster, state, asking)
@@ -73,19 +75,18 @@ def _line_for_nodes(case: Case, resource: str) -> Iterator[Phrase]:
             places[job] = min(place, places.get(job, place))
     own_place = places.pop(own_job, (-own.priority, entity_waits_since(state, own)))
     if not places:
-        return
+        return [], False
     waiting = f"{so_many(len(places), 'other job')} {number_of(len(places), 'waits', 'wait')} for these nodes"
     ahead = sorted((place, job) for job, place in places.items() if place < own_place)
     if state.policy is not None:
-        yield (waiting,)  # the policy has its own order, which the answer gives with the job's next try
+        line: Phrase = (waiting,)  # the policy has its own order, which the answer gives with the next try
     elif ahead:
         first = f"{len(ahead)} {number_of(len(ahead), 'is', 'are')} ahead by priority or age: "
-        yield f"{waiting}, {first}", *few_of((job,) for _, job in ahead)
+        line = (f"{waiting}, {first}", *few_of((job,) for _, job in ahead))
     else:
-        yield (f"{waiting}, none is ahead by priority or age",)
-    yield from _users(
-        case, resource, {name for name, may in zip(usage.names, allowed, strict=True) if may}, own_job
-    )
+        line = (f"{waiting}, none is ahead by priority or age",)
+    nodes = {name for name, may in zip(usage.names, allowed, strict=True) if may}
+    return [line, *_users(case, resource, nodes, own_job)], min(places.values())[0] <= own_place[0]
 
 
 def _users(case: Case, resource: str, nodes: set[str], own_job: Ref) -> Iterator[Phrase]:

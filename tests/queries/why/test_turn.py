@@ -37,6 +37,13 @@ def test_a_job_in_a_line_is_told_the_jobs_ahead_and_the_users():
     )
 
 
+def test_a_job_does_not_wait_its_turn_behind_jobs_of_lower_priority():
+    running, train = job("large", 64, nodeName="n", priority=9), job("train", 8, 2, priority=5)
+    found = headline(*running, *job("low", 8, 1), *train)
+    assert found.summary == "its Pod does not fit"
+    assert "cpu is used by Job large (64)" in found.clauses
+
+
 def test_no_turn_comes_behind_pods_that_never_end():
     _, server = job("server", 64, nodeName="n", restartPolicy="Always")
     del server["metadata"]["ownerReferences"]
