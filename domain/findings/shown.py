@@ -81,6 +81,8 @@ class JobCounts(msgspec.Struct, frozen=True, kw_only=True):
     """How many of its Pods have a node and have not ended."""
     running: int
     """How many of the bound Pods run, with no failing container."""
+    failed: int = 0
+    """How many of its Pods exist and have failed. `created` does not include them."""
 
     @property
     def subject(self) -> str:

@@ -140,7 +140,8 @@ def pod_counts(answer: Brief) -> str:
     if job is None or any(each.topic is Topic.PODS_NOT_READ for each in answer.findings):
         return ""
     wanted = "" if job.wanted is None else f"{job.wanted} wanted, "
-    return f"{wanted}{job.created} created, {job.bound} bound, {job.running} running"
+    failed = f"{job.failed} failed, " if job.failed else ""
+    return f"{wanted}{job.created + job.failed} created, {failed}{job.bound} bound, {job.running} running"
 
 
 def remedies_of(answer: Explanation) -> list[HelpfulChange]:

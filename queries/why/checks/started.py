@@ -155,4 +155,5 @@ def counts_of(case: Case) -> JobCounts:
         created=sum(not pod.terminal for pod in job.pods),
         bound=len(job.bound),
         running=sum(runs(case, pod) for pod in job.bound),
+        failed=sum(pod.phase == "Failed" for pod in job.pods),
     )

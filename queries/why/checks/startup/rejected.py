@@ -38,9 +38,8 @@ class RejectedByKubelet(StartupCheck):
             meaning = f"the node had too little {resource} left"
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
-        remedies = advice(
-            "repairNode", f"{remedy}, then run the Pods again", kubectl("describe", "node", node)
-        )
+        then = "" if stuck.is_replaced else ", then run the Pods again"
+        remedies = advice("repairNode", remedy + then, kubectl("describe", "node", node))
         if sysctl := kubelet.forbidden_sysctl(message):
             meaning = f"it does not allow the sysctl {sysctl}"
             remedies = (
@@ -51,10 +50,11 @@ class RejectedByKubelet(StartupCheck):
             meaning += ", and nodeName in the template bypasses the scheduler"
             change = f"submit it again without nodeName, or with a lower request for {resource}"
             remedies = advice("fixTemplate", change)
+        reported = (f"the kubelet reported {reason}", f": {meaning}" if meaning else "")
         return PodFault(
             self.codes[0],
             "got rejected by the kubelet",
-            ((f"the kubelet reported {reason}", f": {meaning}" if meaning else ""),),
+            (reported, ("a new Pod is bound as its replacement",)) if stuck.is_replaced else (reported,),
             remedies,
             stuck.quote(reason, message),
             names_nodes=True,

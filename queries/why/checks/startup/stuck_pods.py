@@ -18,11 +18,12 @@ from ganger.queries.why.checks.started import enough_run, runs
 class StuckPod(NamedTuple):
     """A Pod and its kept `status`, which is empty while its containers are being pulled or created.
 
-    `is_retried`: it is the first failure in its place, and the Pod that replaces it is on a node.
+    `is_replaced`: the Pod that replaces it is on a node. `is_retried`: it is also the first failure there.
     """
 
     pod: Pod
     status: Mapping[str, Any]
+    is_replaced: bool = False
     is_retried: bool = False
 
     @property
@@ -90,4 +91,6 @@ def _stuck_pods(case: Case) -> list[StuckPod]:
     newest = max((each.pod.created_us for each in stuck), default=-1)
     replaced = [each for each in failed[missing:] if each.pod.created_us <= newest][: len(stuck)]
     is_first = len(failed) <= missing + len(stuck)
-    return stuck + failed[:missing] + [each._replace(is_retried=is_first) for each in replaced]
+    return (
+        stuck + failed[:missing] + [each._replace(is_replaced=True, is_retried=is_first) for each in replaced]
+    )

@@ -9,6 +9,7 @@ import pytest
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.queries.why.answer.headline import pod_counts
 from ganger.queries.why.question import why_job
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, pod, subject
@@ -261,3 +262,22 @@ def test_a_pull_that_ends_leaves_nothing_in_the_record(tmp_path):
             tmp_path, added(*(each for each in items if each["kind"] == "Pod"), *events)
         ) as cluster:
             assert len(cluster.state.read_objects.get("Event", {})) == kept
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_rejected_pod_is_to_be_run_again_only_if_it_has_no_replacement(is_replaced):
+    job = batch_job()
+    rejected, successor = pod("a", job, "Failed"), pod("b", job)
+    rejected["status"] |= {"reason": "NodeAffinity", "message": "Pod was rejected: Predicate failed"}
+    successor["status"]["phase"] = "Pending"
+    told = answer([NODE, job, rejected, *[successor][:is_replaced]], subject(job), forks=10)
+    assert told.findings[0].code == "startup.rejected"
+    assert ("run the Pods again" in told.would_help[0].change) is not is_replaced
+    assert ("a new Pod is bound" in told.findings[0].text) is is_replaced
+
+
+def test_failed_pods_are_counted_as_created():
+    job = batch_job(parallelism=2)
+    told = answer([NODE, job, pod("a", job, "Failed"), pod("b", job, "Failed")], subject(job))
+    assert (told.job.created, told.job.failed) == (0, 2)
+    assert pod_counts(told) == "2 wanted, 2 created, 2 failed, 0 bound, 0 running"
