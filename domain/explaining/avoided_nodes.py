@@ -7,7 +7,7 @@ from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices, skipped_by
-from ganger.domain.state.gpu.refusals import DEVICE_ERROR
+from ganger.domain.state.gpu.closures import DEVICE_ERROR
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -58,6 +58,15 @@ def why_avoided(node: str, record: Refusal | DeviceErrors, now: int) -> str:
     end = rfc3339(record.until_us) if now < record.until_us else "its kubelet admits the Pod that tries it"
     rejected = f"its kubelet rejected Pods of {len(record.jobs)} jobs ({DEVICE_ERROR})"
     return f"{node} is closed until {end}: {rejected}"
+
+
+def denied_nodes(refusals: Iterable[Refusal]) -> set[str]:
+    return {each.node for each in refusals if each.reason == BINDING_REFUSED}
+
+
+def may_be_denied_anywhere(refusals: Iterable[Refusal]) -> bool:
+    """Whether the API server has refused bindings to several nodes. Then it may refuse any node."""
+    return len(denied_nodes(refusals)) > 1
 
 
 def what_refused(refusal: Refusal) -> str:

@@ -17,7 +17,8 @@ def setback_told(setback: ev.Setback) -> str:
         case ev.NodeRefused(node=node, reason=reason):
             what = f"was rejected by the kubelet of {node} ({reason})"
             what = f"may not be bound to {node}" if reason == ev.BINDING_REFUSED else what
-            return f"{what}; its job now avoids that node and tries other nodes first"
+            said = f". The API server said: {setback.message.rstrip('.')}" if setback.message else ""
+            return f"{what}; its job now avoids that node and tries other nodes first{said}"
         case ev.PreemptionPaused(until=until):
             what = "has lost the capacity that its victims freed"
             return f"{what}; its preemption is paused until {rfc3339(until)}"

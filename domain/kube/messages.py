@@ -157,6 +157,11 @@ def other_group_policy(this: str, group: str, policy: str, root: str) -> str:
     )
 
 
+def binding_was_refused(pod: str, node: str, answer: str) -> str:
+    """ganger's own, with the API server's `answer` to a binding or to its dry run."""
+    return f"binding of Pod {pod} to node {node} was refused: {answer}"
+
+
 def preemption_paused(until: str) -> str:
     """ganger's own, in place of Kubernetes' text about preemption."""
     return f"paused until {until}, since the capacity that earlier victims freed was lost."

@@ -769,6 +769,8 @@ class NodeRefused(Fact, frozen=True, kw_only=True):
 
     group: str | None = None
     """The key of the Pod's PodGroup, if it has a group."""
+    message: str = ""
+    """The answer of the API server, if it refused the binding. A kubelet's message is in the Pod's status."""
     node: str
     """The name of the node."""
     pod: str

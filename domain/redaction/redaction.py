@@ -546,7 +546,7 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
         case ev.NotUnderstood():
             return replace(payload, error=REDACTED, kind=_word(payload.kind))
         case ev.NodeRefused():
-            return replace(payload, reason=_word(payload.reason))
+            return replace(payload, message=_hidden(payload.message), reason=_word(payload.reason))
         case ev.PodStuck() | ev.PreemptionPaused() | ev.HoldPaused():
             return payload
         case ev.KindListed():

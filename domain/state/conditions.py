@@ -27,6 +27,11 @@ def was_refused(pod: Pod) -> bool:
     return bool(pod.refusals) and pod.condition is not None and pod.condition.reason == SCHEDULER_ERROR
 
 
+def write_failed_binding(state: State, pod: Pod, message: str, position: int, at: int) -> None:
+    pod.refusals += bool(state.schedules)
+    pod.condition, pod.revision = Condition("False", SCHEDULER_ERROR, message, at, pod.generation), position
+
+
 def reason_of(status: str) -> str:
     """The reason of a condition for a group with this `status`."""
     return SCHEDULER_ERROR if status == "Error" else UNSCHEDULABLE

@@ -40,7 +40,7 @@ from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.claims.claim_changes import changed_by
-from ganger.domain.state.conditions import SCHEDULER_ERROR
+from ganger.domain.state.conditions import write_failed_binding
 from ganger.domain.state.gpu import fold as gpu
 from ganger.domain.state.incomplete_tree import reported, reports_incomplete
 from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
@@ -500,9 +500,8 @@ def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: i
         raise CorruptLog(f"binding of Pod {pod.key} to {failed.node} failed: it is on {pod.node}")
     state.remove_pod(pod)
     assumed = pod.assumed
-    pod.node, pod.assumed, pod.queued_us, pod.revision = None, None, at, position
-    pod.refusals += bool(state.schedules)
-    pod.condition = Condition("False", SCHEDULER_ERROR, failed.message, at, pod.generation)
+    pod.node, pod.assumed, pod.queued_us = None, None, at
+    write_failed_binding(state, pod, failed.message, position, at)
     state.add_pod(pod)
     _mark_absence(state, failed.node, position, at)
     hints.pod_removed(state, failed.node, pod.spec, position)

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
 from typing import Final, TypeAlias
 
+from ganger.domain.kube.messages import binding_was_refused
 from ganger.domain.log.events import BindingFailed, NodeRefused, Payload, PodAssumed
 from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
@@ -76,8 +77,8 @@ class _Member:
         self.is_ready = self.has_passed = False
         self.failure: str | None = None
         """Why the Pod will not be bound."""
-        self.is_refused = False
-        """Whether the API server has refused this very binding."""
+        self.refusal: ServerAnswer | None = None
+        """The answer with which the API server has refused this very binding."""
         self.may_land = position is None
         """Whether a binding request that got no clear answer may still succeed."""
         self._position = position
@@ -158,13 +159,13 @@ class _Member:
             self.has_passed = True
             self.requests.node = None if is_dry else self.node
             return
-        message = f"binding of Pod {self.requests.key} to node {self.node} was refused: {answer.message}"
+        message = binding_was_refused(self.requests.key, self.node, answer.message)
         if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
             self._conflict = message, self._sent_version
             return
         self.may_land |= not (is_dry or answer.is_refusal)
         if self.requests.refuses(CHECK if is_dry else BIND, answer):
-            self.is_refused = True
+            self.refusal = answer
             self.fail(message)
 
 
@@ -275,7 +276,7 @@ class _Barrier:
             yield BindingFailed(group=pod.group, message=message, node=member.node, pod=pod.key, uid=pod.uid)
             member.requests.cancel()
         for member, pod in failed if state.policy is not None else ():
-            if member.is_refused:
-                yield binding_refused(pod, member.node)
+            if member.refusal is not None:
+                yield binding_refused(pod, member.node, member.refusal)
         gone = {member for member, _ in failed}
         self.members = [member for member in self.members if member not in gone]

@@ -24,6 +24,7 @@ from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.disruptions import is_disrupted, is_disrupted_by_others, is_victim
 from ganger.live.scheduling.last_check import decision_about
 from ganger.live.scheduling.pod_requests import CHECK, PodRequests, binding_refused
+from ganger.live.scheduling.requests import ServerAnswer
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
 _NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)
@@ -61,7 +62,7 @@ class Evictor:
             name: _Victim(turn_context, pod) for name, pod in pods.items() if name not in self._victims
         }
         can_bind = self._check_preemptors(turn_context)
-        refused = {each.entity for each in self._dry_runs.values() if each.is_refused}
+        refused = {each.entity for each in self._dry_runs.values() if each.refusal is not None}
         can_bind = {name: passed for name, passed in can_bind.items() if name not in refused}
         facts: list[Payload] = []
         for name, pod in pods.items():
@@ -82,8 +83,8 @@ class Evictor:
             if dry_run.entity in preemptors:
                 pod = state.pods[self._dry_runs.pop(name).key]
                 yield PodNominated(pod=pod.key, uid=pod.uid, group=pod.group, node=None)
-                if dry_run.is_refused:
-                    yield binding_refused(pod, str(pod.nominated))
+                if dry_run.refusal is not None:
+                    yield binding_refused(pod, str(pod.nominated), dry_run.refusal)
 
     def close(self) -> None:
         for victim in self._victims.values():
@@ -112,15 +113,17 @@ class _DryRun:
         self._requests = PodRequests(turn_context, pod, entity)
         self._node = str(pod.nominated)
         self.key, self.entity = pod.key, entity
-        self._has_passed = self.is_refused = False
+        self._has_passed = False
+        self.refusal: ServerAnswer | None = None
 
     def turn(self, turn_context: TurnContext) -> bool:
         if (answered := self._requests.answer(turn_context.now)) is not None:
             answer = answered[1]
             self._has_passed = answer.ok
             is_about_pod = answer.ok or answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND)
-            if not is_about_pod and turn_context.cluster.state.policy is not None:
-                self.is_refused |= self._requests.refuses(CHECK, answer)
+            avoids_nodes = turn_context.cluster.state.policy is not None
+            if avoids_nodes and not is_about_pod and self._requests.refuses(CHECK, answer):
+                self.refusal = answer
         if not self._has_passed and self._requests.may_ask(turn_context.now):
             self._requests.bind(turn_context, self._node, {}, is_dry=True)
         return self._has_passed

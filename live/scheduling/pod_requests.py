@@ -31,8 +31,10 @@ ERRORS_LAST_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
 log = logging.getLogger("ganger.scheduler")
 
 
-def binding_refused(pod: Pod, node: str) -> NodeRefused:
-    return NodeRefused(group=pod.group, node=node, pod=pod.key, reason=BINDING_REFUSED, uid=pod.uid)
+def binding_refused(pod: Pod, node: str, answer: ServerAnswer) -> NodeRefused:
+    return NodeRefused(
+        group=pod.group, message=answer.message, node=node, pod=pod.key, reason=BINDING_REFUSED, uid=pod.uid
+    )
 
 
 class PodRequests:

@@ -73,6 +73,8 @@ class StatusReporter:
         """The unschedulable entities whose Pods have yet to get their FailedScheduling Event."""
         self._causes: dict[str, tuple[bytes, str]] = {}
         """By unschedulable entity: the digest of its findings, and the cause that was found for them."""
+        self._victims: dict[str, tuple[Pod, What, str]] = {}
+        """By uid: the evicted Pods that may still be spared, each with its Event."""
         self._explains_from_s = 0.0
         self._next_reminder_us = 0
 
@@ -83,6 +85,7 @@ class StatusReporter:
         for event in turn_context.events:
             groups.update(dict.fromkeys(self._handle_event(state, event.payload, now)))
         self._report_groups(state, groups, now)
+        self._report_victims(state, now)
         # 2. Find the entities whose status may have changed. A reminder treats all entities as changed.
         if is_reminder_due := turn_context.is_first or now >= self._next_reminder_us:
             self._next_reminder_us = now + REMIND_EVERY_US
@@ -114,7 +117,7 @@ class StatusReporter:
     def _reset(self, state: State) -> dict[str, None]:
         """Forget what was reported, since another replica may have led. Returns the keys of all PodGroups."""
         self.close()
-        self._seen, self._due_us, self._refused, self._causes = {}, {}, {}, {}
+        self._seen, self._due_us, self._refused, self._causes, self._victims = {}, {}, {}, {}, {}
         self._short_gangs = ShortGangs()
         return dict.fromkeys(state.groups)
 
@@ -167,14 +170,24 @@ class StatusReporter:
             case ev.BindingFailed(message=message) if pod.node is None:
                 self._events.add(pod, FAILED, message, now)
             case ev.PodEvicted(released=True):
-                self._events.add(pod, RELEASED, RELEASED_MESSAGE, now, by=state.schedules[0])
+                self._victims[pod.uid] = pod, RELEASED, RELEASED_MESSAGE
             case ev.PodEvicted(node=node, preemptor=subject):
                 kind, _, key = subject.partition("/")
                 if (by := state.pods.get(key) if kind == "Pod" else state.group_of(subject)) is not None:
                     note = preempted_by(kind.lower(), by.uid, node if kind == "Pod" else "cluster")
-                    self._events.add(pod, PREEMPTED, note, now, by=state.schedules[0])
+                    self._victims[pod.uid] = pod, PREEMPTED, note
             case _:
                 pass
+
+    def _report_victims(self, state: State, now: int) -> None:
+        """Queue the Events of the victims whose deletion the watch has shown, and forget the spared ones."""
+        for uid, (victim, what, note) in list(self._victims.items()):
+            pod = state.pods.get(victim.key)
+            if pod is None or pod.uid != uid or pod.deletion_observed:
+                self._events.add(victim, what, note, now, by=state.schedules[0])
+            elif pod.deletion is not None:
+                continue
+            del self._victims[uid]
 
     def _report_groups(self, state: State, keys: Iterable[str], now: int) -> None:
         """Queue the status of the PodGroups `keys`, and of the CompositePodGroups above them."""

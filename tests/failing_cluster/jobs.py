@@ -37,6 +37,8 @@ class Job:
     grace_s: int = 30
     replaces_terminating: bool = True
     patience: int = 30 * MINUTE
+    backs_off: bool = True
+    """False stands for a controller that replaces a failed Pod in a second, as that of a ReplicaSet does."""
 
     pods: dict[int, str] = field(default_factory=dict)
     """By index: the key of the Pod that has not failed."""
@@ -125,7 +127,8 @@ class JobController:
         }
         if lost := [index for index, key in job.pods.items() if key not in counted]:
             job.failures += len(lost)
-            job.backoff_end = now + min(_FIRST_BACKOFF << (job.failures - 1), _LONGEST_BACKOFF)
+            backoff = min(_FIRST_BACKOFF << (job.failures - 1), _LONGEST_BACKOFF)
+            job.backoff_end = now + (backoff if job.backs_off else SECOND)
             for index in lost:
                 del job.pods[index]
         if len(job.pods) < job.size and now >= job.backoff_end:

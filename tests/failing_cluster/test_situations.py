@@ -130,6 +130,18 @@ def test_a_failed_gang_returns_to_its_own_nodes_although_packing_prefers_others(
     assert cluster.nodes_of(train) == ["n1", "n2"]
 
 
+def test_an_older_gang_that_needs_another_node_leaves_a_failed_gang_its_own_nodes(cluster_of):
+    cluster = cluster_of(4)
+    older, train = cluster.submit("blue/older", 2), cluster.submit("red/train", 2)
+    train.failures = 2  # so its Pods come after those of the older gang
+    cluster.kubelets.break_node("n1", Fault.REJECTS)
+    cluster.jobs.fail(cluster.jobs.working(older)[1:])
+    cluster.run(20 * SECOND)
+    cluster.jobs.fail(cluster.jobs.working(train))
+    cluster.run(2 * MINUTE)
+    assert cluster.nodes_of(train) == ["n2", "n3"]
+
+
 def test_the_capacity_of_a_failed_gang_is_free_when_its_job_is_deleted(cluster_of):
     cluster = cluster_of(2)
     train, small = cluster.submit("red/train", 2), cluster.submit("blue/small", gpus=1)
@@ -176,6 +188,33 @@ def test_a_job_retries_the_only_node_and_starts_soon_after_its_repair(cluster_of
     cluster.run(6 * MINUTE)
     assert cluster.nodes_of(train) == ["n0"]
     assert cluster.world.state.gpu.setbacks.refusals == {}
+
+
+def test_replacements_back_off_from_the_only_node_although_their_controller_does_not(cluster_of):
+    cluster = cluster_of(1)
+    cluster.kubelets.break_node("n0", Fault.REJECTS)
+    web = cluster.submit("red/web", backs_off=False)
+    cluster.run(20 * MINUTE)
+    assert pauses_between(cluster.times_of(ev.NodeRefused)) == [1, 60, 61, 122, 244, 300, 300]
+    cluster.kubelets.repair("n0")
+    cluster.run(5 * MINUTE)
+    assert cluster.nodes_of(web) == ["n0"]
+
+
+@pytest.mark.parametrize("size", [1, 2])
+@pytest.mark.parametrize("fault", REFUSING)
+def test_cordon_and_uncordon_end_the_avoidance_of_a_repaired_node(cluster_of, fault, size):
+    cluster = cluster_of(size + 1, hold_after_us=MINUTE, hold_factor_millionths=0)
+    cluster.submit("blue/running")
+    cluster.kubelets.break_node(f"n{size}", fault)
+    train = cluster.submit("red/train", size, backs_off=False, patience=MINUTE)
+    cluster.run(3 * HOUR)
+    cluster.kubelets.repair(f"n{size}")
+    for is_cordoned in (True, False):
+        cluster.world.server.edit("Node", f"n{size}", "spec", unschedulable=is_cordoned)
+        cluster.run(0)
+    cluster.run(10 * SECOND)
+    assert len(cluster.nodes_of(train)) == size
 
 
 @pytest.mark.parametrize("fault", [Fault.REJECTS, Fault.DENIED_LATE])
@@ -229,7 +268,7 @@ def test_a_preemptor_waits_for_its_victims_and_does_not_return_to_the_refusing_n
     cluster.submit("blue/slow", grace_s=300)
     cluster.kubelets.break_node("n2", Fault.DENIED)
     urgent = cluster.submit("red/urgent", 2, priority=100)
-    cluster.run(301 * SECOND)
+    cluster.run(305 * SECOND)
     assert cluster.nodes_of(urgent) == ["n0", "n1"]
 
 
@@ -295,6 +334,22 @@ def test_the_pauses_of_a_preemptor_double_while_another_scheduler_refills_its_no
     cluster.submit("red/urgent", priority=100)
     cluster.run(20 * MINUTE)
     assert pauses_between(cluster.times_of(ev.PodEvicted)) == [30 + 60, 30 + 120, 30 + 240, 30 + 480]
+
+
+@pytest.mark.parametrize("size", [1, 2])
+def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, size):
+    cluster = cluster_of(6)
+    for number in range(6):
+        cluster.submit(f"blue/low-{number}")
+    cluster.world.server.denied_namespaces.add("red")
+    urgent = cluster.submit("red/urgent", size, priority=100)
+    cluster.run(50 * MINUTE)
+    assert (cluster.safety.evictions, cluster.told(ev.PreemptionPaused)) == (0, [])
+    assert {each.message for each in cluster.told(ev.NodeRefused)} == {"the namespace is frozen"}
+    assert len(set(cluster.times_of(ev.NodeRefused))) < 100
+    cluster.world.server.denied_namespaces.clear()
+    cluster.run(HOUR)
+    assert len(cluster.nodes_of(urgent)) == size
 
 
 def test_the_single_pods_of_a_job_share_their_pauses(cluster_of):

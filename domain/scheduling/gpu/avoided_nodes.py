@@ -2,21 +2,24 @@
 
 A job tries the nodes that have refused it last. From the second refusal in a row it also skips such a node,
 for as long as the node has refused it, so that it can wait for other nodes. If it cannot do without the node,
-it skips it only if a try would strand its other members. `state/gpu/refusals` keeps the records.
+it only backs off, unless a try would strand its other members. `state/gpu/refusals` keeps the records.
 """
 
 from collections.abc import Hashable, Iterable
 from typing import Final
 
 import numpy as np
+from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
+from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.contested_nodes import could_take
 from ganger.domain.state.asks import demand_of
+from ganger.domain.state.gpu.closures import closes_to
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.gpu.refusals import closes_to, job_of
+from ganger.domain.state.gpu.refusals import job_of_entity
 from ganger.domain.state.gpu.setbacks import Refusal
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
@@ -40,8 +43,7 @@ def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
     """The refusals of the job of `entity`, the oldest first."""
     if not (refusals := state.gpu.setbacks.refusals):
         return ()
-    job = job_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
-    return tuple(each for each in refusals.get(job, ()) if each.node in state.nodes)
+    return tuple(each for each in refusals.get(job_of_entity(state, entity), ()) if each.node in state.nodes)
 
 
 def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
@@ -57,7 +59,15 @@ def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
     demand = demand_of(state, entity)
     if demand is None or _can_do_without(state, demand, frozenset(each.node for each in skipped)):
         return skipped
-    return [] if root is None or state.has_bound(root) else [each for each in skipped if each.was_late]
+    starts_over = root is not None and not state.has_bound(root)
+    shortened = (each if starts_over and each.was_late else _as_backoff(each) for each in skipped)
+    return [each for each in shortened if now < each.until_us]
+
+
+def _as_backoff(refusal: Refusal) -> Refusal:
+    """A Pod whose binding was refused backs off in the queue. A rejected Pod is replaced by a new one."""
+    end = refusal.at_us if refusal.reason == BINDING_REFUSED else refusal.backoff_end_us
+    return replace(refusal, until_us=end)
 
 
 def _can_do_without(state: State, demand: Demand, nodes: frozenset[str]) -> bool:

@@ -24,6 +24,7 @@ from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.gpu.services import replicas_of
+from ganger.domain.state.gpu.setbacks import namespace_of
 from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.queue import Entity
@@ -41,45 +42,65 @@ class _Expecting(NamedTuple):
     successors: tuple[str, ...] = ()
 
 
+class _Plan(NamedTuple):
+    """The `shares` that are kept for `job` so far, and the Pods for which it needs capacity `elsewhere`."""
+
+    job: _Expecting
+    shares: list[NodeReservation]
+    elsewhere: Counter[PodShape]
+    times: list[tuple[int, int | None, Purpose]]
+    """Since when, until when and why capacity is kept for each vacancy."""
+
+
 def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     """One reservation for each gang or service that expects Pods, the highest priority first."""
     if policy.hold_for_lost_member_us is None:
         return []
+    # 1. Each vacancy that has not expired keeps its node, if that node can still take the Pod.
+    plans = [_on_own_nodes(state, job, policy.hold_for_lost_member_us, now) for job in _expecting(state)]
     found: list[Reservation] = []
-    for job in _expecting(state):
-        entity = state.queue.entities.get(job.subject)
-        waits = job.root is not None and entity is not None and entity.gate is None
-        closed = closed_nodes(state, job.subject.split("/")[1], now)
-        refusing = [each.node for each in state.gpu.setbacks.refusals.get(job.subject, ())]
-        shares: list[NodeReservation] = []
-        elsewhere: Counter[PodShape] = Counter()
-        kept: list[tuple[int, int | None, Purpose]] = []
-        # 1. Each vacancy that has not expired keeps its node, if that node can still take the Pod.
-        for each in job.vacancies:
-            assert each.since_us is not None
-            node = each.node or ""
-            node_is_usable = node not in closed and _can_take(state, node, each)
-            expires = each.since_us + policy.hold_for_lost_member_us
-            needs_another = not node_is_usable or node in refusing
-            until = None if waits and needs_another else expires
-            if until is None or now < until:
-                kept.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
-                if node_is_usable and now < expires:
-                    shares.append(NodeReservation(node, each.shape, 1))
-                if needs_another:
-                    elsewhere[each.shape] += 1
-        # 2. The other vacancies get the nodes that are expected to be free first.
-        if elsewhere:
-            taken = [share for each in found for share in each.shares]
-            shares += _elsewhere(state, job, elsewhere, [*taken, *shares], closed, refusing)
+    for plan in plans:
+        job = plan.job
+        # 2. The other vacancies get the nodes that are expected to be free first, but not those to which a
+        # gang of the same priority will return.
+        if plan.elsewhere:
+            taken = [share for each in plans if each.job.priority >= job.priority for share in each.shares]
+            plan.shares.extend(_elsewhere(state, job, plan.elsewhere, taken, now))
         # 3. The reservation lasts from the first vacancy until the last vacancy expires.
-        if shares:
-            since, _, purpose = min(kept, key=lambda each: each[0])
-            ends = [until for _, until, _ in kept if until is not None]
-            until = max(ends) if len(ends) == len(kept) else None
-            room = Reservation(job.subject, job.priority, purpose, tuple(shares), since, until)
+        if plan.shares:
+            since, _, purpose = min(plan.times, key=lambda each: each[0])
+            ends = [until for _, until, _ in plan.times if until is not None]
+            until = max(ends) if len(ends) == len(plan.times) else None
+            room = Reservation(job.subject, job.priority, purpose, tuple(plan.shares), since, until)
             found.append(room._replace(successors=job.successors))
     return found
+
+
+def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Plan:
+    entity = state.queue.entities.get(job.subject)
+    waits = job.root is not None and entity is not None and entity.gate is None
+    closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
+    plan = _Plan(job, [], Counter(), [])
+    for each in job.vacancies:
+        assert each.since_us is not None
+        node = each.node or ""
+        node_is_usable = node not in closed and _can_take(state, node, each)
+        expires = each.since_us + keep_us
+        needs_another = not node_is_usable or node in refusing
+        until = None if waits and needs_another else expires
+        if until is None or now < until:
+            plan.times.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
+            if node_is_usable and now < expires:
+                plan.shares.append(NodeReservation(node, each.shape, 1))
+            if needs_another:
+                plan.elsewhere[each.shape] += 1
+    return plan
+
+
+def _refusing(state: State, job: _Expecting) -> list[str]:
+    return [
+        each.node for each in state.gpu.setbacks.refusals.get(job.subject, ()) if each.node in state.nodes
+    ]
 
 
 def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
@@ -166,12 +187,7 @@ def _running(state: State, root: Group) -> list[Pod]:
 
 
 def _elsewhere(
-    state: State,
-    job: _Expecting,
-    wanted: Counter[PodShape],
-    taken: Sequence[NodeReservation],
-    closed: Sequence[str],
-    refusing: Sequence[str],
+    state: State, job: _Expecting, wanted: Counter[PodShape], taken: Sequence[NodeReservation], now: int
 ) -> list[NodeReservation]:
     running = [] if job.root is None else _running(state, job.root)
     usage = state.nodes.for_cycle(state.profile_for(running))
@@ -180,8 +196,8 @@ def _elsewhere(
     reserve(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
-    leave_out_devices(usage, closed)
-    leave_out(usage, (node for node in refusing if node in state.nodes))
+    leave_out_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
+    leave_out(usage, _refusing(state, job))
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []
     for shape, count in wanted.items():

@@ -26,7 +26,7 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
         return answer
     if now < pause.until_us:
         times, until = pause.times, pause.until_us
-    elif pause.has_evicted:
+    elif pause.victims:
         times, until = pause.times + 1, now + min(doubled(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US)
     else:
         return answer
@@ -34,5 +34,5 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
         texts.preemption_paused(rfc3339(until)),
         PreemptionAnswer.PAUSED,
         nominations=None if times <= _PAUSES_WITH_NOMINATIONS else {},
-        pauses_until=until if pause.has_evicted else None,
+        pauses_until=until if pause.victims else None,
     )

@@ -3,8 +3,10 @@
 from collections.abc import Callable, Mapping
 from typing import Any, Final, TypeAlias
 
+from msgspec import UNSET
+
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu import holds, pauses, refusals, stuck
+from ganger.domain.state.gpu import closures, holds, pauses, refusals, stuck
 from ganger.domain.state.gpu.setbacks import Setbacks
 from ganger.domain.state.gpu.vacancies import KEY_OF_POD, note_all_vacancies, reduce_noting_vacancies
 from ganger.domain.state.state import State
@@ -29,11 +31,8 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
     if follows_pods and type(payload) in KEY_OF_POD:
         _reduce_for_pod(reduce, state, payload, position, at)
-    elif isinstance(payload, ev.NodeUpdated | ev.NodeDeleted):
-        before = refusals.repair_signs(state, payload)
-        reduce(state, payload, position, at)
-        if refusals.repair_signs(state, payload) != before:
-            refusals.node_changed(state, payload.key, at)
+    elif isinstance(payload, ev.NodeUpdated | ev.NodeDeleted) and setbacks.has_refusing_nodes:
+        _reduce_for_node(reduce, state, payload, position, at)
     else:
         reduce_noting_vacancies(reduce, state, payload, position, at)
     if part.holds:
@@ -41,8 +40,10 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     if setbacks.stuck:
         stuck.drop_stopped(state)
     if type(payload) is ev.PodEvicted and part.policy is not None:
-        pauses.has_evicted(state, payload.preemptor)
+        pauses.count_victim(state, payload)
     if setbacks.preemptions or setbacks.holds:
+        if type(payload) is ev.PodUpdated and payload.spared:
+            pauses.victim_spared(state, payload.key)
         if isinstance(payload, ev.PodBound):  # or BindingCompleted
             pauses.pod_bound(state, state.pods[payload.pod])
         pauses.drop_ended_pauses(state)
@@ -57,12 +58,33 @@ def _reduce_for_pod(reduce: Reducer, state: State, payload: ev.Payload, position
     if (pod := state.pods.get(key, before)) is None:
         return
     if state.gpu.setbacks.has_refusing_nodes:
-        refusals.pod_changed(state, pod, position, was_placed=was_on is not None, had_started=had_started)
+        # A kubelet sets the start time when it admits a Pod, but also when it rejects and fails it.
+        has_started = pod.started_us is not None and pod.phase != "Failed"
+        is_admitted = was_on is not None and has_started and not had_started
+        refusals.pod_changed(state, pod, is_admitted=is_admitted)
+        closures.pod_changed(state, pod, position, was_placed=was_on is not None, is_admitted=is_admitted)
     is_on = pod.node if key in state.pods and not pod.terminal else None
     if was_on != is_on:
         holds.count_passes(state, pod, was_on or str(is_on), has_come=was_on is None)
         if is_on is not None:
             pauses.pod_came(state, pod, is_on)
+
+
+def _reduce_for_node(
+    reduce: Reducer, state: State, changed: ev.NodeUpdated | ev.NodeDeleted, position: int, at: int
+) -> None:
+    """Look for signs of a repair. To uncordon a node is the way to say that it works again."""
+    node = changed.key
+    is_relevant = node in state.nodes and getattr(changed, "object", None) is not UNSET
+    before = state.nodes.facts(node) if is_relevant else None
+    reduce(state, changed, position, at)
+    if before is None:
+        return
+    now = state.nodes.facts(node) if node in state.nodes else None
+    forgets = now is None or (before.unschedulable and not now.unschedulable)
+    if now is None or forgets or (now.allocatable, now.taints) != (before.allocatable, before.taints):
+        refusals.node_changed(state, node, position, at, forgets=forgets)
+        closures.node_changed(state, node, at)
 
 
 def begin_anew(state: State, at: int) -> None:

@@ -27,7 +27,7 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
         return own
     own = own or Pause()
     refilled = tuple(dict.fromkeys((*longest.refilled, *own.refilled)))
-    return replace(longest, has_evicted=own.has_evicted, refilled=refilled)
+    return replace(longest, victims=own.victims, refilled=refilled)
 
 
 def _controller(state: State, entity: Entity) -> str | None:
@@ -48,9 +48,18 @@ def paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
     setbacks.preemptions[entity.name] = Pause(times, pause.until, refilled=before.refilled, job=job)
 
 
-def has_evicted(state: State, preemptor: str) -> None:
+def count_victim(state: State, evicted: ev.PodEvicted) -> None:
     preemptions = state.gpu.setbacks.preemptions
-    preemptions[preemptor] = replace(preemptions.get(preemptor, Pause()), has_evicted=True)
+    before = preemptions.get(evicted.preemptor, Pause())
+    preemptions[evicted.preemptor] = replace(before, victims=(*before.victims, evicted.pod))
+
+
+def victim_spared(state: State, key: str) -> None:
+    """An eviction that was called off has cost nothing, so no pause follows it."""
+    preemptions = state.gpu.setbacks.preemptions
+    for name, pause in list(preemptions.items()):
+        if key in pause.victims:
+            preemptions[name] = replace(pause, victims=tuple(each for each in pause.victims if each != key))
 
 
 def pod_came(state: State, pod: Pod, node: str) -> None:

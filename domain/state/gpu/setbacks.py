@@ -1,6 +1,17 @@
-"""The records of what has gone wrong under the policy `gpu`. `stuck`, `refusals` and `pauses` fold them."""
+"""The records of what has gone wrong under the policy `gpu`. The modules beside this one fold them."""
+
+from typing import Final
 
 import msgspec
+
+from ganger.domain.kube.times import SECOND
+
+LONGEST_BACKOFF_US: Final = 300 * SECOND
+"""After this time at the latest, a job tries a refusing node again if it cannot do without it."""
+
+
+def namespace_of(job: str) -> str:
+    return job.split("/")[1]
 
 
 class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -17,6 +28,13 @@ class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Since when the node has refused the job, or other jobs of its namespace."""
     was_late: bool = False
     """Whether other members of the gang were on nodes by then."""
+    message: str = ""
+    """What the API server has answered to a refused binding."""
+
+    @property
+    def backoff_end_us(self) -> int:
+        """Until then the job skips the node after a rejection, even if it cannot do without it."""
+        return min(self.until_us, self.at_us + LONGEST_BACKOFF_US)
 
 
 class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -33,7 +51,7 @@ class DeviceErrors(msgspec.Struct, frozen=True, gc=False, array_like=True):
     @property
     def namespace(self) -> str | None:
         """The one namespace of all `jobs`, to which alone the node is closed; None if there are several."""
-        first, *others = {job.split("/")[1] for job in self.jobs}
+        first, *others = set(map(namespace_of, self.jobs))
         return None if others else first
 
 
@@ -42,8 +60,8 @@ class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     times: int = 0
     until_us: int = 0
-    has_evicted: bool = False
-    """Whether the entity has evicted Pods since, without starting."""
+    victims: tuple[str, ...] = ()
+    """The keys of the Pods that the entity has evicted since, without starting. Spared Pods do not count."""
     refilled: tuple[str, ...] = ()
     """The nominated nodes to which another scheduler has added Pods, the latest last."""
     job: str | None = None
@@ -71,9 +89,12 @@ class Setbacks(msgspec.Struct, array_like=True):
         """The times at which a node can be tried again, or a pause ends, without an event."""
         if not (self.refusals or self.device_errors or self.preemptions or self.holds):
             return []
-        refusals = (each for of_job in self.refusals.values() for each in of_job)
-        pauses = (*self.preemptions.values(), *self.holds.values())
-        return [each.until_us for some in (refusals, self.device_errors.values(), pauses) for each in some]
+        refusals = [each for of_job in self.refusals.values() for each in of_job]
+        records = refusals, self.device_errors.values(), self.preemptions.values(), self.holds.values()
+        return [
+            *(each.until_us for some in records for each in some),
+            *(each.backoff_end_us for each in refusals),
+        ]
 
     def copy(self) -> "Setbacks":
         return Setbacks(*map(dict, msgspec.structs.astuple(self)))

@@ -16,7 +16,7 @@ from ganger.queries.why.trial.deadlines import interrupted_by
 from ganger.queries.why.trial.setbacks import relies_on_healing
 
 _RIVALS_FIRST: Final = ("other waiting jobs can take the free nodes first",)
-_UNRELIABLE: Final = ("it would need a node that has refused Pods, or the capacity of a stuck Pod",)
+_UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 
 
 def tested(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:

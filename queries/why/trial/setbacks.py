@@ -8,9 +8,10 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from ganger.domain.explaining.avoided_nodes import may_be_denied_anywhere
 from ganger.domain.log.events import Payload, PodAssumed, PodBound
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
-from ganger.domain.state.gpu.refusals import closes_to
+from ganger.domain.state.gpu.closures import closes_to
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -31,13 +32,15 @@ def prolong_setbacks(state: State, now: int, end: int) -> None:
 
 
 def relies_on_healing(before: State, after: State, entity: Entity, happened: Iterable[Payload]) -> bool:
-    """Whether a Pod of `entity` got a node that refuses it, or one from which a stuck Pod has vanished.
+    """Whether a Pod of `entity` got a node that may refuse it, or one from which a stuck Pod has vanished.
 
     `before` is the cluster as it is, and `after` its copy. An edit that deletes a job removes all its Pods.
     """
     setbacks = before.gpu.setbacks
     own = before.queue.entities.get(entity.name)
     refusals = setbacks.refusals.get(entity.name, ()) if own is None else refusals_of(before, own)
+    if may_be_denied_anywhere(refusals):
+        return True
     unreliable = {each.node for each in refusals}
     unreliable.update(
         str(before.pods[key].node) for key in setbacks.stuck if key not in after.gpu.terminating

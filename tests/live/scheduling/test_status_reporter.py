@@ -12,13 +12,14 @@ from ganger.api.monitoring.scheduler_metrics import metrics_of
 from ganger.domain.explaining.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import (
     BindingCompleted,
     BindingFailed,
     HoldPaused,
     NodeRefused,
     PodStuck,
+    PodUpdated,
     PreemptionPaused,
     SchedulerConfigured,
 )
@@ -268,12 +269,31 @@ def test_lost_requests_are_repeated(world):
     assert world.figures.status_failures == 1
 
 
+def _delete(world, key):
+    body = world.server.objects["Pod", key]
+    deletion = {"deletionTimestamp": rfc3339(world.now + 30 * SECOND), "deletionGracePeriodSeconds": 30}
+    world.put(body | {"metadata": body["metadata"] | deletion})
+    world.settle()
+
+
 def test_a_preemptor_is_nominated_and_its_victim_is_told(world):
     world.put(_pod("ml/low", 8, nodeName="n"), _pod("ml/high", 8, priority=9))
     world.decide()
     world.settle()
     assert world.server.objects["Pod", "ml/high"]["status"]["nominatedNodeName"] == "n"
+    assert world.notes("low", "Preempted") == []
+    _delete(world, "ml/low")
     assert world.notes("low", "Preempted") == ["Preempted by pod uid-high on node n"]
+
+
+def test_a_spared_victim_gets_no_preempted_event(world):
+    world.put(_pod("ml/low", 8, nodeName="n"), _pod("ml/high", 8, priority=9))
+    world.decide()
+    world.settle()
+    world.commit([PodUpdated(key="ml/low", node="n", spared=True)])
+    world.settle()
+    _delete(world, "ml/low")
+    assert world.notes("low", "Preempted") == []
 
 
 def test_a_short_gang_has_a_condition_an_event_and_a_metric(world):
@@ -476,6 +496,7 @@ def test_kept_room_and_a_release_are_told_and_counted(world):
     world.put(_pod("secret/next", 8))
     world.decide()
     world.settle()
+    _delete(world, "ml/g1")
     assert world.notes("g1", "Released") == [RELEASED_MESSAGE]
     assert world.notes("g1", "Preempted") == []
     assert measured("ganger_released_pods_total") == 1

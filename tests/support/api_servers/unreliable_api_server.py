@@ -40,6 +40,7 @@ class UnreliableApiServer:
         """Those that wait for `deliver`."""
         self.denied = set()
         """The keys of the Pods whose binding a policy refuses."""
+        self.denied_namespaces = set()
         self.denied_nodes = set()
         """The nodes to which a policy refuses bindings and their dry runs."""
         self.nodes_denied_late = set()
@@ -153,6 +154,8 @@ class UnreliableApiServer:
 
     def _bind(self, key, pod, binding, *, is_dry):
         target = binding["target"]["name"]
+        if key.partition("/")[0] in self.denied_namespaces:
+            return refusal(422, "the namespace is frozen")
         if target in self.denied_nodes or (target in self.nodes_denied_late and not is_dry):
             return refusal(422, "denied by a policy")
         if "deletionTimestamp" in pod["metadata"]:

@@ -3,7 +3,12 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from ganger.domain.explaining.avoided_nodes import what_refused, why_avoided
+from ganger.domain.explaining.avoided_nodes import (
+    denied_nodes,
+    may_be_denied_anywhere,
+    what_refused,
+    why_avoided,
+)
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -13,7 +18,8 @@ from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_refused
-from ganger.domain.state.gpu.refusals import DEVICE_ERROR, job_of
+from ganger.domain.state.gpu.closures import DEVICE_ERROR
+from ganger.domain.state.gpu.refusals import job_of
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.state import State
 from ganger.live.jobs.per_state import once_per_state
@@ -86,6 +92,7 @@ def _avoided(case: Case, avoided: Mapping[str, Refusal | DeviceErrors]) -> Findi
     clauses: list[Phrase] = [(why_avoided(node, avoided[node], case.now),) for node in nodes[:_SAID]]
     if more := nodes[_SAID:]:
         clauses.append((f"{named(compressed(more))} {number_of(len(more), 'is', 'are')} avoided too",))
+    clauses += _about_bindings(case)
     if is_cause and any(isinstance(each, Refusal) for each in avoided.values()):
         clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
     which = number_of(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
@@ -95,7 +102,7 @@ def _avoided(case: Case, avoided: Mapping[str, Refusal | DeviceErrors]) -> Findi
         summary=_cannot_use(case, which) if is_cause else (f"it avoids {which}",),
         clauses=tuple(clauses),
         objects=tuple(Ref("Node", "", node) for node in nodes[:_SAID]),
-        remedies=_look_at(nodes[0], avoided[nodes[0]]),
+        remedies=_look_at(case, nodes[0], avoided[nodes[0]]),
         is_used_by_others=fits_alone(case, nodes),
     )
 
@@ -104,10 +111,28 @@ def _cannot_use(case: Case, which: str) -> Phrase:
     return its_pods(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
 
 
-def _look_at(node: str, record: Refusal | DeviceErrors) -> tuple[Remedy, ...]:
+def _refusals(case: Case) -> list[Refusal]:
+    """The refusals of the job, the oldest first."""
+    state = case.state
+    names = {job_of(state, pod) for pod in case.job.pods} if state.gpu.setbacks.refusals else ()
+    found = (each for name in names for each in state.gpu.setbacks.refusals.get(name, ()))
+    return sorted(found, key=lambda each: (each.at_us, each.node, each.pod))
+
+
+def _about_bindings(case: Case) -> Iterator[Phrase]:
+    if may_be_denied_anywhere(refusals := case.once(_refusals)):
+        count = len(denied_nodes(refusals))
+        yield (f"its bindings to {count} nodes were refused, so the cause may not be a node",)
+    answers = [each.message for each in refusals if each.message]
+    if answers and not any(map(was_refused, case.job.pending)):  # else its condition is quoted
+        yield (f"the API server said: {answers[-1]}",)
+
+
+def _look_at(case: Case, node: str, record: Refusal | DeviceErrors) -> tuple[Remedy, ...]:
     reason = record.reason if isinstance(record, Refusal) else DEVICE_ERROR
     if reason == BINDING_REFUSED:
-        look = f"check which admission policy or webhook refuses bindings to {node}"
+        which = "its bindings" if may_be_denied_anywhere(case.once(_refusals)) else f"bindings to {node}"
+        look = f"check which admission policy or webhook refuses {which}"
         return advice(
             "fixBinding", look, kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations")
         )
@@ -138,20 +163,20 @@ def _as_reported(case: Case, unit: SchedulingUnit) -> Finding:
 
 def _tried_last(case: Case) -> Iterator[Finding]:
     """The job skips no node, but its binding was just refused, or it waits after a refusal."""
-    state, job = case.state, case.job
-    of_job = (state.gpu.setbacks.refusals.get(name, ()) for name in {job_of(state, pod) for pod in job.pods})
-    last = max(
-        (each for found in of_job for each in found), key=lambda each: (each.at_us, each.node), default=None
-    )
-    if last is None or not (refused_entity(case) or any(map(was_refused, job.pending))):
+    refusals = case.once(_refusals)
+    if not refusals or not (refused_entity(case) or any(map(was_refused, case.job.pending))):
         return
+    last = refusals[-1]
+    clauses: list[Phrase] = [(what_refused(last),), *_about_bindings(case)]
+    if not may_be_denied_anywhere(refusals):
+        clauses.append(("ganger tries that node only if no other node has room",))
     yield Finding(
         code=_REFUSES,
         status=Effect.WAITS,
         summary=(f"it was refused on {last.node}",),
-        clauses=((what_refused(last),), ("ganger tries that node only if no other node has room",)),
+        clauses=tuple(clauses),
         objects=(Ref("Node", "", last.node),),
-        remedies=_look_at(last.node, last),
+        remedies=_look_at(case, last.node, last),
     )
 
 

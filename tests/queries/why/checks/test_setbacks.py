@@ -107,6 +107,22 @@ def test_a_job_is_told_which_node_it_skips(staged, fault, seconds, reason, step)
     assert [each.finding for each in domain.nodes] == ["full", "ruledOut"]
 
 
+@pytest.mark.parametrize("priority", [0, 100])
+def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(staged, priority):
+    cluster = staged(5)
+    for number in range(5 if priority else 1):
+        cluster.submit(f"blue/low-{number}")
+    cluster.world.server.denied_namespaces.add("red")
+    cluster.submit("red/train", 2, priority=priority).run(30)
+    for _ in range(12):
+        told = ask(cluster.run(7))
+        said = " ".join(render_why(told).plain.split())
+        assert "the namespace is frozen" in said
+        assert "paused" not in said
+        assert proved(told) == set()
+        assert "check which admission policy or webhook refuses its bindings" in untested(told)
+
+
 def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
     told = ask(cluster, level=3, sees=Audience.tenant("red").sees)

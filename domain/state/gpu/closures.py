@@ -1,0 +1,63 @@
+"""Which nodes are closed after device errors.
+
+Only device errors close a node to other jobs than the one that it has refused, and only to other namespaces
+if two namespaces have had them: a tenant can cause such errors itself.
+"""
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.gpu.pauses import doubled
+from ganger.domain.state.gpu.setbacks import DeviceErrors, namespace_of
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import ChangeKind
+from ganger.domain.state.state import State
+
+DEVICE_ERROR: Final = "UnexpectedAdmissionError"
+"""The reason with which a kubelet rejects a Pod if it cannot allocate its devices."""
+JOBS_TO_CLOSE: Final = 3
+
+_FIRST_CLOSURE_US: Final = 60 * SECOND
+_LONGEST_CLOSURE_US: Final = 4 * 3600 * SECOND
+
+
+def closes_to(errors: DeviceErrors, namespace: str) -> bool:
+    """Whether the node has been closed to the Pods of `namespace`, and has not admitted one since."""
+    return errors.times > 0 and errors.namespace in (None, namespace)
+
+
+def count_error(state: State, node: str, job: str, at: int) -> None:
+    """The kubelet of `node` could not allocate the devices for a Pod of `job`."""
+    by_node = state.gpu.setbacks.device_errors
+    errors = by_node.get(node, DeviceErrors())
+    jobs = errors.jobs
+    if job not in jobs and (len(jobs) < JOBS_TO_CLOSE or errors.namespace not in (None, namespace_of(job))):
+        jobs = (*jobs, job)
+    if len(jobs) < JOBS_TO_CLOSE or at < errors.until_us:
+        by_node[node] = replace(errors, jobs=jobs)
+    else:
+        closure = min(doubled(_FIRST_CLOSURE_US, errors.times), _LONGEST_CLOSURE_US)
+        by_node[node] = DeviceErrors(jobs, errors.times + 1, at + closure)
+
+
+def pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, is_admitted: bool) -> None:
+    """Follow the Pod that tries a closed node. `pod` may be gone; before, it `was_placed` on a node."""
+    by_node = state.gpu.setbacks.device_errors
+    is_placed = pod.key in state.pods and pod.node is not None and not pod.terminal
+    for node, errors in list(by_node.items()) if pod.spec.extended else ():
+        if node == pod.node and is_admitted:
+            del by_node[node]
+            state.queue.note(ChangeKind.FREED, position)
+        elif errors.probe == pod.key and not is_placed:
+            by_node[node] = replace(errors, probe=None)
+        elif node == pod.node and is_placed and not was_placed and closes_to(errors, pod.namespace):
+            by_node[node] = replace(errors, probe=errors.probe or pod.key)
+
+
+def node_changed(state: State, node: str, at: int) -> None:
+    """The node may have been repaired, so one job may try it at once. A deleted node is forgotten."""
+    by_node = state.gpu.setbacks.device_errors
+    if (errors := by_node.pop(node, None)) is not None and node in state.nodes:
+        by_node[node] = replace(errors, until_us=min(errors.until_us, at))
