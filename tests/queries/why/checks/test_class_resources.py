@@ -7,7 +7,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.queries.why.question import why
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
-from support.objects.devices import resource
+from support.objects.devices import gpus, pool, resource
 from support.questions.asking import answer, codes
 from support.running.observed import refused
 from support.running.staged_failures import StagedFailures
@@ -27,7 +27,7 @@ def asking_for(name, scheduler="ganger"):
 @pytest.mark.parametrize("name", [IMPLICIT, "nvidia.com/gpu"])
 def test_the_refusal_is_told_although_no_device_is_free(sqlite_store, name):
     world = StagedFailures(EventLog(sqlite_store, "real"), 0).world
-    for manifest in (node("n1"), CLASS, asking_for(name)):
+    for manifest in (node("n1"), CLASS, pool(gpus(0)), asking_for(name)):
         world.server.put(manifest)
     world.settle()
     told = why(world.cluster, POD, "default/p", budget=SearchBudget(200))
