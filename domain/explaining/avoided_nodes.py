@@ -60,15 +60,6 @@ def why_avoided(node: str, record: Refusal | DeviceErrors, now: int) -> str:
     return f"{node} is closed until {end}: {rejected}"
 
 
-def denied_nodes(refusals: Iterable[Refusal]) -> set[str]:
-    return {each.node for each in refusals if each.reason == BINDING_REFUSED}
-
-
-def may_be_denied_anywhere(refusals: Iterable[Refusal]) -> bool:
-    """Whether the API server has refused bindings to several nodes. Then it may refuse any node."""
-    return len(denied_nodes(refusals)) > 1
-
-
 def what_refused(refusal: Refusal) -> str:
     times = "" if refusal.times == 1 else f" {refusal.times} times in a row"
     if refusal.reason == BINDING_REFUSED:

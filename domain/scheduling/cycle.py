@@ -153,16 +153,20 @@ class _Found(msgspec.Struct, frozen=True):
 def _on_preferred_nodes(policy: Policy, entity: Entity, try_by: Callable[[Policy], _Found]) -> _Found:
     """The attempt by the first of the policy's preferences that has room, else by the policy itself.
 
-    No Pod is evicted only for a preference.
+    An entity that fits evicts no Pod for a preference.
     """
     found = try_by(policy)
     if not (found.bindings or found.victims) or not (preferences := policy.preferences(entity)):
         return found
 
+    def new_victims(attempt: _Found) -> int:
+        return 0 if attempt.bindings else sum(pod.deletion is None for pod in attempt.victims)
+
     def has_room(preference: Policy) -> bool:
         other = try_by(preference)
-        evicts_in_vain = found.bindings and any(pod.deletion is None for pod in other.victims)
-        return bool(other.bindings or (other.victims and not evicts_in_vain))
+        must_be_cheap = found.bindings or not preference.is_worth_victims
+        is_too_costly = must_be_cheap and new_victims(other) > new_victims(found)
+        return bool(other.bindings or (other.victims and not is_too_costly))
 
     first = bisect_left(preferences, True, key=has_room)
     return try_by(preferences[first]) if first < len(preferences) else found

@@ -34,6 +34,8 @@ class Policy(Protocol):
     """Whether a victim can have the priority of its preemptor."""
     reprieves: bool
     """Whether the victims are what remains after a reprieve of all units. If not, they are chosen first."""
+    is_worth_victims: bool = True
+    """As a preference: whether a preemptor may evict more Pods in order to follow it."""
 
     def order(self, now: int) -> Order:
         """The sort key by which entities are tried."""

@@ -5,6 +5,7 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.kube.job_indexes import count_indexes
 from ganger.domain.state.objects import Pod, Vacancy
 from ganger.domain.state.read_objects import ReadObjects
 
@@ -36,8 +37,9 @@ class _Condition(msgspec.Struct):
     status: str = ""
 
 
-class _Status(msgspec.Struct):
+class _Status(msgspec.Struct, rename="camel"):
     succeeded: int = 0
+    failed_indexes: str = ""
     conditions: tuple[_Condition, ...] = ()
 
 
@@ -108,7 +110,8 @@ def pods_wanted(objects: ReadObjects, controller: str | None) -> int | None:
         return spec.replicas
     if spec.completions is None:
         return 0 if succeeded else spec.parallelism
-    return max(0, min(spec.parallelism, spec.completions - succeeded))
+    given_up = count_indexes(found.status.failed_indexes) or 0
+    return max(0, min(spec.parallelism, spec.completions - succeeded - given_up))
 
 
 def still_wanted(

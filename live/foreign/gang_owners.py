@@ -1,12 +1,12 @@
 """What the owners of Pods mean for a gang: the Pods that they want, now or later, and topologies."""
 
-import re
 from collections.abc import Iterator
 from typing import Annotated, Final
 
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.kube.job_indexes import count_indexes
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preference_in
 from ganger.live.foreign.leaders import Leader, MadeLater, later_in_job, later_in_set
@@ -32,7 +32,6 @@ from ganger.live.read_kinds.observing import MOST_OWNERS
 _Count = Annotated[int, msgspec.Meta(ge=0)]
 _SET: Final = LeaderWorkerSetReader.declared.name
 _ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})
-_INDEXES: Final = re.compile(r"([0-9]{1,9})(?:-([0-9]{1,9}))?")
 
 
 class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -300,9 +299,7 @@ def _not_admitted(workload: _Workload) -> int:
 def _progress_of(job: _BatchJob) -> JobProgress:
     metadata, spec, status = job.metadata, job.spec, job.status
     ends = [each for each in status.conditions if each.type in _ENDED and each.status == "True"]
-    failed = sum(
-        int(last or first) - int(first) + 1 for first, last in _INDEXES.findall(status.failed_indexes)
-    )
+    failed = count_indexes(status.failed_indexes) or 0
     return JobProgress(
         gang=_gang_in(spec.template, metadata.namespace),
         created=metadata.creation_timestamp or "",

@@ -12,7 +12,9 @@ from support.running import binding_world
 from support.suite.rounds import rounds
 
 
-@pytest.mark.parametrize("seed", rounds([6], ci=[2, 3, 5, 6, 8, 10, 15, 17, 19, 20, 23, 26, 30, 34, 44, 45, 48]))
+@pytest.mark.parametrize(
+    "seed", rounds([6], ci=[2, 3, 5, 6, 8, 10, 15, 17, 19, 20, 23, 26, 30, 34, 44, 45, 48])
+)
 def test_no_promise_is_broken_in_twenty_days(seed):
     run = simulate(seed)
     assert run.jobs.completed > 50

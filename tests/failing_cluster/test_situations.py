@@ -352,6 +352,20 @@ def test_a_preemptor_whose_victims_were_all_spared_is_not_paused(cluster_of, siz
     assert len(cluster.nodes_of(urgent)) == size
 
 
+@pytest.mark.parametrize("seconds", [10, 25, 40, 55, 70, 600])
+def test_refusals_on_all_nodes_cost_no_further_victim_once_they_end(cluster_of, seconds):
+    cluster = cluster_of(6)
+    cluster.submit("blue/low", 4)
+    small = cluster.submit("blue/small")
+    cluster.world.server.denied_namespaces.add("red")
+    urgent = cluster.submit("red/urgent", 4, priority=100)
+    cluster.run(seconds * SECOND)
+    cluster.world.server.denied_namespaces.clear()
+    cluster.run(6 * MINUTE)
+    assert (len(cluster.nodes_of(urgent)), cluster.safety.evictions) == (4, 4)
+    assert cluster.nodes_of(small) == ["n4"]
+
+
 def test_the_single_pods_of_a_job_share_their_pauses(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)

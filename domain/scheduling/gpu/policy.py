@@ -6,7 +6,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, tried_last
+from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, refusals_of, tried_last
 from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
 from ganger.domain.scheduling.gpu.kept_room import nodes_to_return_to
@@ -22,6 +22,7 @@ from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
 from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, PreemptionResult, VictimChoice
+from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -32,8 +33,8 @@ class GpuRules(Policy):
     evicts_equal_priority = True  # see `release`
     reprieves = False
 
-    def __init__(self, state: State, avoided: Sequence[str] = ()) -> None:
-        self.state, self._avoided = state, avoided
+    def __init__(self, state: State, avoided: Sequence[str] = (), *, is_worth_victims: bool = True) -> None:
+        self.state, self._avoided, self.is_worth_victims = state, avoided, is_worth_victims
 
     def order(self, now: int) -> Order:
         return GpuOrder(self.state, now)
@@ -82,7 +83,8 @@ class GpuRules(Policy):
         avoided = [last[best:] for best in range(len(last))]
         if own := nodes_to_return_to(state, entity).difference(last):
             avoided.insert(0, [node for node in state.nodes.names() if node not in own])
-        return [GpuRules(state, nodes) for nodes in avoided]
+        blames_nodes = not may_be_denied_anywhere(refusals_of(state, entity))
+        return [GpuRules(state, nodes, is_worth_victims=blames_nodes) for nodes in avoided]
 
     def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
         return unless_paused(self.state, entity, found, now)

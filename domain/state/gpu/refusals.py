@@ -1,6 +1,6 @@
 """Which nodes have refused which jobs. A refusal counts against the node only for the job that it refused."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -32,6 +32,15 @@ def job_of(state: State, pod: Pod) -> str:
 
 def job_of_entity(state: State, entity: Entity) -> str:
     return job_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
+
+
+def denied_nodes(refusals: Iterable[Refusal]) -> set[str]:
+    return {each.node for each in refusals if each.reason == ev.BINDING_REFUSED}
+
+
+def may_be_denied_anywhere(refusals: Iterable[Refusal]) -> bool:
+    """Whether the API server has refused bindings to several nodes. Then it may refuse any node."""
+    return len(denied_nodes(refusals)) > 1
 
 
 def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) -> None:

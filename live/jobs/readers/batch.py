@@ -1,9 +1,9 @@
 """Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob."""
 
-import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from ganger.domain.kube.job_indexes import count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
@@ -43,11 +43,8 @@ def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up:
 
 def _given_up(status: Section) -> int:
     """How many indexes have used up their backoffLimitPerIndex. They get no more Pods."""
-    count = 0
-    for each in filter(None, status.text("failedIndexes").split(",")):
-        if (found := re.fullmatch(r"(\d{1,10})(?:-(\d{1,10}))?", each)) is None:
-            raise status.invalid("failedIndexes", "must be indexes such as 1,3-5")
-        count += max(0, int(found[2] or found[1]) - int(found[1]) + 1)
+    if (count := count_indexes(status.text("failedIndexes"))) is None:
+        raise status.invalid("failedIndexes", "must be indexes such as 1,3-5")
     return count
 
 

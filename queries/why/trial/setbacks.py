@@ -8,10 +8,10 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.avoided_nodes import may_be_denied_anywhere
 from ganger.domain.log.events import Payload, PodAssumed, PodBound
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.state.gpu.closures import closes_to
+from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 

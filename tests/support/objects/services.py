@@ -14,11 +14,12 @@ def replica(name, kind="Deployment", template="v1", gpu=8, **spec):
     return [made]
 
 
-def observe(cluster, kind, spec, **metadata):
+def observe(cluster, kind, spec, status=(), **metadata):
     """The watch reports the controller `web`; without a `spec`, that it is gone."""
     about = {"key": "default/web", "kind": "Job.batch" if kind == "Job" else f"{kind}.apps", "uid": "u"}
     head = {"apiVersion": "batch/v1" if kind == "Job" else "apps/v1", "kind": kind}
     metadata |= {"name": "web", "namespace": "default", "uid": "u"}
-    body = msgspec.Raw(msgspec.json.encode({**head, "metadata": metadata, "spec": spec}))
+    manifest = {**head, "metadata": metadata, "spec": spec, "status": dict(status)}
+    body = msgspec.Raw(msgspec.json.encode(manifest))
     cluster.append(ev.ObjectGone(**about) if spec is None else ev.ObjectObserved(object=body, **about))
     return cluster.run(0)

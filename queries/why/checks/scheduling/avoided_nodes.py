@@ -3,12 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from ganger.domain.explaining.avoided_nodes import (
-    denied_nodes,
-    may_be_denied_anywhere,
-    what_refused,
-    why_avoided,
-)
+from ganger.domain.explaining.avoided_nodes import what_refused, why_avoided
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -19,7 +14,7 @@ from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.gpu.closures import DEVICE_ERROR
-from ganger.domain.state.gpu.refusals import job_of
+from ganger.domain.state.gpu.refusals import denied_nodes, job_of, may_be_denied_anywhere
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.state import State
 from ganger.live.jobs.per_state import once_per_state

@@ -109,6 +109,13 @@ def test_a_job_that_is_scaled_down_keeps_the_room_of_a_member_that_fails():
     assert cluster.end("web-1").held() == {"web": ("n1",)}
 
 
+def test_no_capacity_is_kept_for_an_index_that_has_failed_for_good():
+    spec = {"parallelism": 2, "completions": 2}
+    cluster = observe(GpuCluster(*nodes(2)), "Job", spec).submit(job("web", 8, 2, labels=JOB))
+    assert cluster.submit(job("other", 8)).end("web-1").node_of("other") is None
+    assert observe(cluster, "Job", spec, {"failedIndexes": "1"}).node_of("other") == "n1"
+
+
 def test_nothing_is_left_of_pods_that_have_ended():
     cluster = serving()
     for number in range(1, 6):

@@ -1,0 +1,16 @@
+"""The indexes of an Indexed Job, as its status lists them: `1,3-5`."""
+
+import re
+from typing import Final
+
+_RANGE: Final = re.compile(r"([0-9]{1,10})(?:-([0-9]{1,10}))?")
+
+
+def count_indexes(text: str) -> int | None:
+    """How many indexes `text` lists; None if it is no such list."""
+    count = 0
+    for each in filter(None, text.split(",")):
+        if (found := _RANGE.fullmatch(each)) is None:
+            return None
+        count += max(0, int(found[2] or found[1]) - int(found[1]) + 1)
+    return count
