@@ -13,8 +13,9 @@ from ganger.domain.counterfactuals.would_help import HelpfulChanges, waiting_ent
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.log.events import PodAssumed, PodBound
+from ganger.domain.log.events import PodAssumed, PodBound, PodEvicted
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.live.jobs.owners import owner_of
 from ganger.queries.why.trial.deadlines import interrupted_by
@@ -106,9 +107,25 @@ class _Forks:
         )
         return min((pod.spec.priority for pod in running), default=0)
 
+    @cached_property
+    def _preempt_anyway(self) -> set[str]:
+        """The entities that evict Pods without any change."""
+        unchanged = self._trial.fork()
+        unchanged.run(self._goal, self._budget)
+        return {each.preemptor for each in _evictions(unchanged, self._trial)}
+
+    def _victims(self, changed: Trial, own: Entity | None) -> tuple[str, ...]:
+        """The Pods that the job evicts on `changed`, and those that others evict only after the change."""
+        name = None if own is None else own.name
+        return tuple(
+            each.pod
+            for each in _evictions(changed, self._trial)
+            if each.preemptor == name or each.preemptor not in self._preempt_anyway
+        )
+
     def _run(self, changed: Trial, edits: Sequence[Edit]) -> TrialResult:
         state, goal = self._trial.state, self._goal
-        evicted = changed.run(goal, self._budget)
+        started = changed.run(goal, self._budget) is not None
         happened = changed.payloads[len(self._trial.payloads) :]
         bound = {each.pod for each in happened if isinstance(each, PodBound | PodAssumed)}
         if not edits:
@@ -118,17 +135,29 @@ class _Forks:
             return TrialResult(started=False)
         others = (state.pods[pod] for pod in bound - self._start_anyway if pod in state.pods)
         contested = any(state.entity_of(pod) is not own for pod in others)
-        return TrialResult(evicted is not None, evicted or (), contested, changed.line or 0)
+        victims = self._victims(changed, own) if started else ()
+        return TrialResult(started, victims, contested, changed.line or 0)
+
+
+def _evictions(fork: Trial, origin: Trial) -> list[PodEvicted]:
+    """The evictions on `fork` since it was forked from `origin`."""
+    return [each for each in fork.payloads[len(origin.payloads) :] if isinstance(each, PodEvicted)]
 
 
 def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
-    """`--preempt-others`, if the object, which is refused on `trial`, starts with it. Raises CutOff."""
+    """`--preempt-others`, if the object, which is refused on `trial`, starts only with it. Raises CutOff."""
     state = trial.state
     if state.observed is None or all(map(state.may_evict, state.pods.values())):
         return None
+    if (own := waiting_entity(state, kind, key)) is None:
+        return None
     budget.spend()
     allowed = trial.fork().assume(state.observed.handed_to(state.schedules, evicts_others=True))
-    evicted = allowed.run(goal_for(allowed.state, kind, key), budget)
-    if not evicted or all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
+    if allowed.run(goal := goal_for(allowed.state, kind, key), budget) is None:
+        return None
+    evicted = tuple(each.pod for each in _evictions(allowed, trial) if each.preemptor == own.name)
+    if all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
+        return None
+    if trial.fork().run(goal, budget) is not None:
         return None
     return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)
