@@ -97,17 +97,33 @@ def is_list(state: State) -> bool:
     return state.observed is not None and set(state.observed.source.split(" and ")) <= set(LISTS)
 
 
+def gone_nodes(cluster: Cluster, state: State) -> set[str]:
+    """The names of Nodes that Pods are on, and that are known to exist no longer."""
+    missing = _used_but_missing(state)
+    if not state.node_records:
+        return {name for name in missing if was_read(cluster, state, f"{NODE.name}/{name}")}
+    if is_list(state):
+        return {name for name in missing if not _is_unreadable(cluster, state, name)}
+    return missing.difference(_used_but_never_read(cluster, state))
+
+
+def _used_but_missing(state: State) -> set[str]:
+    used = {pod.node for pod in state.pods.values() if pod.node is not None and not pod.terminal}
+    return used - state.node_records.keys()
+
+
+def _is_unreadable(cluster: Cluster, state: State, node: str) -> bool:
+    return any(cluster.log.history(f"{NotUnderstood.__name__}/{node}", until=state.position))
+
+
 def _used_but_never_read(cluster: Cluster, state: State) -> Iterator[str]:
     """The names of Nodes that Pods run on, and that the log has never had.
 
     A Pod can name a Node that does not exist. So after a list of all Nodes, only unreadable ones count.
     """
     is_listed = (NODE.name, "") in state.listed
-    used = {pod.node for pod in state.pods.values() if pod.node is not None and not pod.terminal}
-    for name in used - state.node_records.keys():
-        if is_listed and not any(
-            cluster.log.history(f"{NotUnderstood.__name__}/{name}", until=state.position)
-        ):
+    for name in _used_but_missing(state):
+        if is_listed and not _is_unreadable(cluster, state, name):
             continue
         if not was_read(cluster, state, f"{NODE.name}/{name}"):
             yield name

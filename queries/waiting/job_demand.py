@@ -14,7 +14,7 @@ from ganger.live.creation.as_created import as_created
 from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.started import failing_containers, runs
+from ganger.queries.why.checks.started import failing_containers, runs, runs_on_lost_node
 from ganger.queries.why.trial.admitted_gangs import why_not_planned
 
 
@@ -49,7 +49,8 @@ def waits_since(case: Case, headline: Finding) -> int | None:
     A job that has Pods may have run for months before it lost one. So its own age counts only without Pods.
     """
     job, state = case.job, case.state
-    times = [_stopped_at(case, pod) for pod in filter(is_active, job.pods) if not runs(case, pod)]
+    stopped = (pod for pod in filter(is_active, job.pods) if not runs(case, pod))
+    times = [_stopped_at(case, pod) for pod in stopped if not runs_on_lost_node(case, pod)]
     if case.record is not None and (since := waiting_since(state, case.record)) is not None:
         times.append(since)
     if headline.said is not None and headline.code != "startup.crashed":  # that quote is as old as its Pod

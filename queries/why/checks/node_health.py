@@ -8,12 +8,15 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.taints import NOT_READY_TAINTS
+from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.unread_objects import gone_nodes
 from ganger.live.jobs.per_state import once_per_state
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
+from ganger.worker.cluster import Cluster
 
 _PROVIDES: Final = re.compile(r"driver|plugin|toolkit")
 
@@ -26,6 +29,21 @@ def is_ready(case: Case, node: str) -> bool:
         if condition.get("type") == "Ready":
             return bool(condition.get("status") == "True")
     return not any(taint.key in NOT_READY_TAINTS for taint in case.state.nodes.facts(node).taints)
+
+
+def is_lost(case: Case, node: str) -> bool:
+    """Whether `node` is unreachable or deleted. No kubelet then corrects the status of its Pods."""
+    state = case.state
+    if state.observed is None:
+        return False
+    if node in state.node_records:
+        return is_unreachable(state, node)
+    return node in _gone_nodes(state, case.cluster)
+
+
+@once_per_state
+def _gone_nodes(state: State, cluster: Cluster) -> set[str]:
+    return gone_nodes(cluster, state)
 
 
 def fault_of(case: Case, node: str) -> tuple[str, Quoted] | None:

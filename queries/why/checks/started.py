@@ -17,6 +17,7 @@ from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import ContainerReport, containers_in
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.cron_runs import may_miss_runs
+from ganger.queries.why.checks.node_health import is_lost
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What blocks Pods at these stages does not count once a gang has its minimum."""
@@ -66,7 +67,12 @@ def runs_elsewhere(case: Case) -> bool:
 
 def runs(case: Case, pod: Pod) -> bool:
     """Whether the containers of `pod` run. The phase is proof unless their statuses say otherwise."""
-    return pod.phase == "Running" and not failing_containers(case, pod)
+    return pod.phase == "Running" and not (runs_on_lost_node(case, pod) or failing_containers(case, pod))
+
+
+def runs_on_lost_node(case: Case, pod: Pod) -> bool:
+    """Whether `pod` has the phase Running only because no kubelet is left to change it."""
+    return pod.phase == "Running" and pod.node is not None and is_lost(case, pod.node)
 
 
 def failing_containers(case: Case, pod: Pod) -> list[ContainerReport]:

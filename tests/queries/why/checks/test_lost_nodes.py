@@ -1,0 +1,57 @@
+"""A Pod keeps the phase Running when its node is lost, since no kubelet is left to change that."""
+
+import pytest
+
+from failing_cluster.kubelets import Fault
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.overview import unstarted_jobs
+from ganger.queries.why.question import why_job
+from ganger.store.log import EventLog
+from ganger.testing.manifests import node, pod
+from support.questions.asking import answer
+from support.running.observed import added, observed
+from support.running.staged_failures import StagedFailures
+
+RUNNING = pod("p", gpu=1, node="n1") | {"status": {"phase": "Running"}}
+
+
+def tainted(key):
+    taint = {"key": f"node.kubernetes.io/{key}", "effect": "NoSchedule"}
+    return node("n1", gpu=8) | {"spec": {"taints": [taint]}}
+
+
+@pytest.mark.parametrize("code", ["nodeNotReady", "nodeGone"])
+def test_a_gang_with_a_member_on_a_lost_node_has_not_started(sqlite_store, code):
+    staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("red/train", 2).run(10)
+    world = staged.world
+    if code == "nodeGone":
+        world.server.remove("Node", "n1")
+        world.settle()
+    else:
+        staged.break_node("n1", Fault.DIES)
+    told = why_job(world.cluster, Ref.of("Job/red/train"))
+    assert (told.started, told.job.bound, told.job.running) == (False, 2, 1)
+    assert told.findings[0].code == f"startup.{code}"
+    assert "node n1" in told.findings[0].text
+    listed = unstarted_jobs(world.cluster, world.state, world.state.at, None)
+    assert [each.code for each in listed] == [f"startup.{code}"]
+
+
+@pytest.mark.parametrize(
+    ("nodes", "code"),
+    [
+        pytest.param([tainted("unreachable")], "startup.nodeNotReady", id="unreachable"),
+        pytest.param([node("n0")], "startup.nodeGone", id="deleted"),
+        pytest.param([tainted("not-ready")], None, id="its kubelet still reports"),
+        pytest.param([], None, id="no Node was read"),
+    ],
+)
+def test_a_running_pod_in_a_list(nodes, code):
+    told = answer([*nodes, RUNNING], "Pod/default/p")
+    assert told.started is (code is None)
+    assert code is None or told.findings[0].code == code
+
+
+def test_a_node_that_a_recording_has_never_seen_is_not_gone(tmp_path):
+    with observed(tmp_path, added(node("n0"), RUNNING)) as cluster:
+        assert why_job(cluster, Ref.of("Pod/default/p")).started
