@@ -20,8 +20,7 @@ def setback_told(setback: ev.Setback) -> str:
             said = f". The API server said: {setback.message.rstrip('.')}" if setback.message else ""
             return f"{what}; its job now avoids that node and tries other nodes first{said}"
         case ev.PreemptionPaused(until=until):
-            what = "has lost the capacity that its victims freed"
-            return f"{what}; its preemption is paused until {rfc3339(until)}"
+            return _pause_told(rfc3339(until))
         case ev.HoldPaused(until=until):
             what = "keeps losing its reserved nodes to higher priorities"
             return f"{what}; it reserves no nodes until {rfc3339(until)}"
@@ -30,6 +29,15 @@ def setback_told(setback: ev.Setback) -> str:
 def end_of_pause(message: str) -> str | None:
     """The time until which `message`, of a Pod or an attempt, says that the preemption is paused."""
     return _argument_in(message, preemption_paused)
+
+
+def end_of_pause_in_event(message: str) -> str | None:
+    """As `end_of_pause`, for the message of the Event PreemptionPaused."""
+    return _argument_in(message, lambda until: f"{_pause_told(until)}.")
+
+
+def _pause_told(until: str) -> str:
+    return f"has lost the capacity that its victims freed; its preemption is paused until {until}"
 
 
 def refusal_of_binding(message: str) -> str | None:

@@ -5,10 +5,12 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.messages import binding_was_refused
 
 _FAILED: Final = re.compile(
     r'running (?:Pre)?Bind plugin "([^"\s]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
 )
+_REFUSED: Final = re.compile(binding_was_refused(r"\S+", r"\S+", ""))
 _WEBHOOK: Final = re.compile(r'webhook "([^"\s]+)"')
 _POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^'\s]+)'")
 _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")
@@ -26,7 +28,7 @@ class BindFailure(NamedTuple):
 def bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
     """None if the message of the condition PodScheduled is not about a binding, unless that `is_known`."""
     failed, webhook, policy = _FAILED.search(message), _WEBHOOK.search(message), _POLICY.search(message)
-    if failed is None and not is_known:
+    if failed is None and not (is_known or is_refused_binding(message)):
         return None
     return BindFailure(
         (failed and failed[1]) or "",
@@ -34,6 +36,11 @@ def bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
         policy[1] if policy else "",
         bool(_DENIED.search(message)),
     )
+
+
+def is_refused_binding(message: str) -> bool:
+    """Whether `ganger schedule` says that the API server refused a binding, or its dry run."""
+    return _REFUSED.match(message) is not None
 
 
 def provisioning_failure(events: Sequence[Quoted]) -> Quoted | None:

@@ -1,12 +1,14 @@
 """What the scheduler and the queue of an observed cluster report about pending Pods."""
 
+from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 from ganger.domain.explaining.figures import CauseKind, Gate
-from ganger.domain.explaining.setbacks import end_of_pause, refusal_of_binding
+from ganger.domain.explaining.setbacks import end_of_pause, end_of_pause_in_event, refusal_of_binding
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
+from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.unread_claims import unread_for_devices
@@ -19,6 +21,8 @@ from ganger.live.advising.scheduler_verdicts import (
     system_of,
 )
 from ganger.live.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
+from ganger.live.read_kinds.events import events_about
+from ganger.live.reporters.binder import is_refused_binding
 from ganger.queries.why.case.pending_pods import PendingPods
 
 if TYPE_CHECKING:
@@ -60,9 +64,29 @@ class Reported:
         return any(AVOIDED_NODES_MESSAGE in each for each in self.messages)
 
     @property
+    def names_refused_binding(self) -> bool:
+        """Whether `ganger schedule` has chosen nodes for it, and the API server refused a binding."""
+        conditions = (pod.condition for pod in self.unit.pods if self.refusal is not None)
+        return any(each is not None and is_refused_binding(each.message) for each in conditions)
+
+    @cached_property
+    def paused_until(self) -> str | None:
+        """The end of the pause of its preemption, from a condition or else from an Event."""
+        if not self.messages:
+            return None
+        if until := end_of_pause("\n".join(self.messages)):
+            return until
+        events = (each for pod in self.unit.pods for each in events_about(self.state, pod.namespace, pod.uid))
+        until = max((end_of_pause_in_event(each.message) or "" for each in events), default="")
+        with suppress(ValueError):  # no Event has a time
+            return until if parse_rfc3339(until) > self.unit.now else None
+        return None
+
+    @property
     def withholds_preemption(self) -> bool:
         """Whether `ganger schedule` has paused its preemption, or could not bind it after a preemption."""
-        return any(end_of_pause(each) or refusal_of_binding(each) for each in self.messages)
+        cannot_bind = self.names_refused_binding or any(map(refusal_of_binding, self.messages))
+        return cannot_bind or self.paused_until is not None
 
     @property
     def names_own_rule(self) -> bool:

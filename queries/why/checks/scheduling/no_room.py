@@ -39,7 +39,7 @@ class NoRoom(Check):
         unit = case.unit
         if unit is None or unit.standing is not Standing.REFUSED:
             return
-        if any(map(was_refused, unit.pods)):
+        if any(map(was_refused, unit.pods)) or unit.reported.names_refused_binding:
             return  # there was room: the stage `binding` has the cause
         if case.once(is_kept_off) or case.once(waits_for_avoided_nodes):
             return

@@ -21,7 +21,7 @@ class WithheldPreemption(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
             return
-        if (until := end_of_pause(case.once(_about_preemption))) is not None:
+        if (until := _paused_until(case)) is not None:
             yield _paused(unit, until)
         elif (refusal := refusal_of_binding(case.once(_about_preemption))) is not None:
             yield Finding(
@@ -34,11 +34,18 @@ class WithheldPreemption(Check):
 
 
 def is_paused(case: Case) -> bool:
-    return end_of_pause(case.once(_about_preemption)) is not None
+    return _paused_until(case) is not None
 
 
 def is_preemption_withheld(case: Case) -> bool:
     return is_paused(case) or refusal_of_binding(case.once(_about_preemption)) is not None
+
+
+def _paused_until(case: Case) -> str | None:
+    unit, said = case.unit, case.once(_about_preemption)
+    if unit is None or not said:
+        return None
+    return unit.reported.paused_until if case.state.others_decide else end_of_pause(said)
 
 
 def _about_preemption(case: Case) -> str:

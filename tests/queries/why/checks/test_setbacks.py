@@ -9,9 +9,12 @@ from ganger.cli.text.short_answer import USUAL_LINES
 from ganger.cli.text.why import render_why
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.explaining.setbacks import setback_told
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.stored_manifests import TASK_MINIMUMS
 from ganger.queries.why.question import why, why_job
@@ -317,6 +320,41 @@ def test_a_dry_run_does_not_contradict_the_condition(others, said, code):
     assert (told.verdict, told.findings[0].agrees) == ("Unschedulable", None)
     assert untested(told)
     assert code == "preemptionPaused" or not proved(told)
+
+
+@pytest.mark.parametrize("others", [[], [pod("low", gpu=8, node="n1", priority=0)]], ids=["room", "victims"])
+def test_a_refused_binding_is_read_from_the_condition(others):
+    denial = "pods \"p\" is forbidden: ValidatingAdmissionPolicy 'frozen' with binding 'b' denied request: no"
+    waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
+    waiting = refused(waiting, messages.binding_was_refused("default/p", "n1", denial))
+    waiting["status"]["conditions"][0]["reason"] = "SchedulerError"
+    told = short(answer([node("n1", gpu=8), *others, waiting], "Pod/default/p", forks=50))
+    assert list(texts(told)) == ["binding.failed"]
+    assert "ValidatingAdmissionPolicy frozen did not allow the binding" in told.findings[0].text
+    assert told.verdict != "WaitingOnPreemption"
+    assert not proved(told)
+
+
+@pytest.mark.parametrize(("until", "code"), [("00:02:00", "preemptionPaused"), ("00:00:30", "preemption")])
+def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
+    waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
+    waiting["metadata"]["uid"] = "uid-p"
+    pause = PreemptionPaused(entity="Pod/default/p", until=parse_rfc3339(f"2026-01-01T{until}Z"))
+    event = {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": "p.1", "namespace": "default", "creationTimestamp": "2026-01-01T00:01:00Z"},
+        "involvedObject": {"kind": "Pod", "namespace": "default", "name": "p", "uid": "uid-p"},
+        "type": "Warning",
+        "reason": "PreemptionPaused",
+        "message": f"This job {setback_told(pause)}.",
+        "lastTimestamp": "2026-01-01T00:01:00Z",
+    }
+    waiting = refused(waiting, "0/1 nodes are available: 1 Insufficient nvidia.com/gpu.")
+    low = pod("low", gpu=8, node="n1", priority=0)
+    told = short(answer([node("n1", gpu=8), low, waiting, event], "Pod/default/p"))
+    assert list(texts(told)) == [code]
+    assert (told.verdict == "Unschedulable") is (code == "preemptionPaused")
 
 
 # Any failure
