@@ -50,6 +50,7 @@ class Run:
     """`first` and the events like it. `settled` is the position of the last one in the batch of `first`.
 
     `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
+    `spared` are the keys of the Pods that it has evicted, and whose eviction was then called off.
     """
 
     first: StoredEvent
@@ -58,6 +59,14 @@ class Run:
     found: ev.GroupAttempted | None
     change: ReadChange | None
     payloads: list[ev.Payload] = field(default_factory=list)
+    spared: set[str] = field(default_factory=set)
+
+    @property
+    def is_called_off(self) -> bool:
+        """Whether it has evictions, of which none was carried out."""
+        return bool(self.spared) and all(
+            isinstance(each, ev.PodEvicted) and each.pod in self.spared for each in self.payloads
+        )
 
     @property
     def is_rejection(self) -> bool:
@@ -81,7 +90,7 @@ class Run:
     def turn(self) -> Turn | None:
         match self.payloads[0]:
             case ev.PodEvicted() | ev.VerdictObserved(condition="DisruptionTarget", status="True"):
-                return Turn.EVICTED
+                return None if self.is_called_off else Turn.EVICTED
             case _:
                 return None if self.change is None else self.change.turn
 
@@ -134,7 +143,11 @@ class Run:
         """One line for the story of `subject`. Events about an object that is not seen are only counted."""
         first, last = self.payloads[0], self.payloads[-1]
         about = {name for payload in self.payloads for name in ev.subjects(payload)}
-        if not all(map(sees, about - {subject})):
+        by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
+        is_seen = all(map(sees, (about | by) - {subject}))
+        if self.spared:
+            return self._with_spared(self._details() if is_seen else "")
+        if not is_seen:
             return self._counted()
         if self.change is not None:
             return self.change.text + self._others(about)
@@ -145,6 +158,13 @@ class Run:
         if len(self.payloads) == 1 or isinstance(first, ev.VerdictObserved | ev.Advised | ev.Setback):
             return summary_of(first, subject) + self._others(about)
         return self._phases() or self._counted() + self._details()
+
+    def _with_spared(self, by: str) -> str:
+        count, what = len(self.spared), "release" if self._is_release else "preemption"
+        if not self.is_called_off:
+            return f"{self._counted()}{by}; the {what} of {count} of them was called off"
+        they = number_of(count, "it was", "they were")
+        return f"the {what} of {so_many(count, 'Pod')}{by} was called off; {they} not stopped"
 
     def _others(self, about: Iterable[str]) -> str:
         pods = sum(name.startswith("Pod/") for name in about)
@@ -193,6 +213,7 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
     runs: list[Run] = []
     in_batch: dict[Hashable, Run] = {}
     in_row: dict[Hashable, tuple[Hashable, Run]] = {}
+    evicted_in: dict[str, Run] = {}
     last_batch, last_at, generations = 0, 0, Generations()
     for stored in events:
         payload, batch = CURRENT.event(stored.type, stored.line).payload, decode_line(stored.line).batch
@@ -214,6 +235,11 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
             run = in_batch[alike] = Run(stored, batch, stored.position, found, change)
             runs.append(run)
         run.payloads.append(payload)
+        if isinstance(payload, ev.PodEvicted):
+            evicted_in[payload.pod] = run
+            run.spared.discard(payload.pod)
+        elif isinstance(payload, ev.PodUpdated) and payload.spared and payload.key in evicted_in:
+            evicted_in.pop(payload.key).spared.add(payload.key)
         if batch == run.batch:
             run.settled = stored.position
         if voice is None:

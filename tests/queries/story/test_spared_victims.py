@@ -1,0 +1,27 @@
+"""A preemption that is called off is not told as an eviction."""
+
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.story.excerpt import Excerpt
+from ganger.queries.story.story import story_of
+from ganger.store.log import EventLog
+from support.running.staged_failures import StagedFailures
+
+
+def preemptions(staged, **how):
+    items = story_of(Excerpt(staged.world.cluster, Ref("Job", "blue", "low")), **how).items
+    return [each.text for each in items if each.type == "PodEvicted"]
+
+
+def test_a_preemption_that_was_called_off_is_told_apart_from_the_real_one(sqlite_store):
+    staged = StagedFailures(EventLog(sqlite_store, "real"), 2).submit("blue/low", 2).run(10)
+    staged.world.server.denied_namespaces.add("red")
+    staged.submit("red/urgent", 2, priority=10).run(30)
+    called_off = "the preemption of 2 Pods by PodGroup/red/urgent was called off; they were not stopped"
+    assert {each.partition(" (")[0] for each in preemptions(staged)} == {called_off}
+    hidden = preemptions(staged, sees=lambda subject: "red/" not in subject)
+    assert all("was called off" in each and "urgent" not in each for each in hidden)
+    staged.world.server.denied_namespaces.clear()
+    texts = preemptions(staged.run(600))
+    assert texts[0].startswith(called_off)
+    assert texts[-1] == "2 Pods were preempted by PodGroup/red/urgent"
+    assert preemptions(staged, sees=lambda subject: "red/" not in subject)[-1] == "2 Pods were preempted"
