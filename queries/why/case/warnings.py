@@ -69,7 +69,8 @@ def _of_controllers(case: Case) -> Iterator[Warned]:
         yield from _events(part.ref, said, since=made)
         yield from _failed(part.ref, _conditions(part.manifest, reader.controller if reader else ""))
     placed = max([made, *(pod.started_us or 0 for pod in job.pods)])
-    for group in _groups(case):
+    of_pods = {pod.uid for pod in job.pods}  # a gang without an object has the uid of one of its Pods
+    for group in (each for each in _groups(case) if each.uid not in of_pods):
         key = group.key.removesuffix(also_called("", "Kueue"))
         workload = object_of(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
         if workload is None or workload["metadata"]["uid"] != group.uid:

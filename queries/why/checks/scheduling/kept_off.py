@@ -187,13 +187,16 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
             f", {until(held)}",
         )
     job = next(iter(jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])), Ref.of(held.entity))
-    return (f"capacity on {where} is reserved for {expected(held)} of ", job, f", {until(held)}")
+    return (f"capacity on {where} is reserved for {expected(state, held)} of ", job, f", {until(held)}")
 
 
-def expected(kept: Reservation) -> str:
+def expected(state: State, kept: Reservation) -> str:
+    """A member whose node has refused it has two shares: one on that node, and one on a spare node."""
     if kept.purpose is Purpose.FOLLOWERS:
         return "the Pods that follow the leader"
-    count = sum(share.pods for share in kept.shares)
+    gang = state.gpu.vacancies.get(kept.entity)
+    lost = state.gpu.lost_replicas.get(kept.entity, ()) if gang is None else gang.expected
+    count = min(sum(share.pods for share in kept.shares), sum(each.since_us is not None for each in lost))
     return number_of(count, "a lost member", f"{count} lost members")
 
 

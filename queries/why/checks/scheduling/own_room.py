@@ -1,14 +1,15 @@
 """Under the policy `gpu`: the room that is held or kept for the job itself, or why it holds none."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.domain.findings.phrase import Listed, Phrase
+from ganger.domain.findings.phrase import Listed, Phrase, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.scheduling.gpu.draining import in_the_way
+from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, why_no_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
@@ -52,7 +53,7 @@ class OwnRoom(Check):
         elif own.purpose is Purpose.LONG_WAIT:
             yield _holds(case, own)
         else:
-            where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
+            where = f"for {expected(state, own)} on {named(compressed(own.nodes))}, {until(own)}"
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
             why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
             yield _finding(
@@ -102,7 +103,8 @@ def _holds_later(case: Case) -> Iterator[Finding]:
         return
     pods = with_stand_ins(state, root, pods)
     needed = 1 if root is None or root.kind != "PodGroup" else root.min_count
-    if FreeRoom(state, is_empty=True).places(pods) < min(needed, len(pods)):
+    needed = min(needed, len(pods))
+    if FreeRoom(state, is_empty=True).places(pods) < needed:
         return
     if root is not None and never_fits(state, list(state.pending_of(entity)), root):
         return
@@ -110,7 +112,26 @@ def _holds_later(case: Case) -> Iterator[Finding]:
     if has_unlogged_holds(case) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
         yield _finding("holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
     elif found is not None:
-        yield _finding("holdsLater", "no nodes are reserved for it", *_why_not(case, entity, found))
+        clauses = list(_why_not(case, entity, found))
+        if found.reason is NoHoldReason.NEVER_FITS and (lasting := _lasting_pods(case, entity, pods, needed)):
+            owners = few_of((each,) for each in jobs_of(case, lasting))
+            clauses = [("it needs the capacity of Pods that do not end by themselves: ", *owners)]
+        yield _finding("holdsLater", "no nodes are reserved for it", *clauses)
+
+
+def _lasting_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) -> list[Pod]:
+    """The Pods of others that are not expected to end, if they alone keep `needed` of `pods` from fitting."""
+    state, room = case.state, FreeRoom(case.state, is_empty=True)
+    forecast, lasting = Forecast(state, case.now, entity.name), []
+    shapes = {pod.spec.shape: pod for pod in pods}
+    for node in sorted({node for pod in shapes.values() for node in room.nodes_for(pod)}):
+        ending = {each.pod.key for each in forecast.of_node(node).endings}
+        staying = (state.pods[key] for key in sorted(state.residents.on(node)) if key not in ending)
+        lasting += [pod for pod in staying if state.entity_name(pod) != entity.name]
+    room.take(lasting)
+    asked = {name for shape in shapes for name, _ in shape.requests}
+    lacking = {name for name in asked if room.places(pods, name) < needed}
+    return [pod for pod in lasting if any(name in lacking for name, _ in pod.spec.shape.requests)]
 
 
 def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:

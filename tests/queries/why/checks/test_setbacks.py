@@ -169,7 +169,37 @@ def test_a_job_that_needs_the_refusing_node_is_told_of_that_node(staged):
     assert not any(each.startswith("delete") for each in proved(told))
 
 
+def test_a_lost_member_with_its_own_node_and_a_spare_node_is_counted_once(staged):
+    cluster = staged(3).submit("red/train", 2).break_node("n0", Fault.REJECTS)
+    lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
+    cluster.world.server.edit("Pod", lost, "status", phase="Failed")
+    assert "for a lost member on n0, n2" in texts(ask(cluster.run(15)))["roomKept"]
+
+
 # Withheld preemptions
+
+
+def test_pods_that_run_on_are_named_as_the_reason_for_no_reservation(staged):
+    cluster = staged(1).break_node("n0", Fault.REFILLED).submit("red/train").run(10)
+    assert texts(ask(cluster))["holdsLater"].startswith(
+        "no nodes are reserved for it: it needs the capacity of Pods that do not end by themselves: "
+    )
+
+
+def test_the_events_of_a_pod_are_not_also_those_of_its_gang(staged):
+    cluster = staged(2)
+    for name in ("n0", "n1"):
+        cluster.break_node(name, Fault.DENIED)
+    world = cluster.submit("red/train", 2).run(5).world
+    for each in world.state.pods.values():
+        about = {"kind": "Pod", "namespace": "red", "name": each.name, "uid": each.uid}
+        metadata = {"name": f"{each.name}.1", "namespace": "red", "uid": f"event-{each.name}"}
+        said = {"type": "Warning", "reason": "Odd", "message": "it is odd", "involvedObject": about}
+        event = {"apiVersion": "v1", "kind": "Event", "metadata": metadata, **said}
+        world.server.put(event | {"lastTimestamp": "2026-01-01T00:00:05Z"})
+    world.settle()
+    warned = [ref for each in ask(cluster).warnings if each.reason == "Odd" for ref in each.objects]
+    assert [Ref.of(each).kind for each in warned] == ["Pod", "Pod"]
 
 
 def test_a_paused_preemption_says_until_when(staged):
