@@ -98,12 +98,13 @@ def is_list(state: State) -> bool:
 
 
 def gone_nodes(cluster: Cluster, state: State) -> set[str]:
-    """The names of Nodes that Pods are on, and that are known to exist no longer."""
+    """The names of Nodes that Pods are on, and that are known to exist no longer.
+
+    A user's file is no proof: it may have only the Nodes with some label.
+    """
     missing = _used_but_missing(state)
     if not state.node_records:
         return {name for name in missing if was_read(cluster, state, f"{NODE.name}/{name}")}
-    if is_list(state):
-        return {name for name in missing if not _is_unreadable(cluster, state, name)}
     return missing.difference(_used_but_never_read(cluster, state))
 
 

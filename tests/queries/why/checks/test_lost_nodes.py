@@ -41,7 +41,7 @@ def test_a_gang_with_a_member_on_a_lost_node_has_not_started(sqlite_store, code)
     ("nodes", "code"),
     [
         pytest.param([tainted("unreachable")], "startup.nodeNotReady", id="unreachable"),
-        pytest.param([node("n0")], "startup.nodeGone", id="deleted"),
+        pytest.param([node("n0")], None, id="the file may lack some Nodes"),
         pytest.param([tainted("not-ready")], None, id="its kubelet still reports"),
         pytest.param([], None, id="no Node was read"),
     ],
