@@ -105,6 +105,8 @@ def gone_nodes(cluster: Cluster, state: State) -> set[str]:
     missing = _used_but_missing(state)
     if not state.node_records:
         return {name for name in missing if was_read(cluster, state, f"{NODE.name}/{name}")}
+    if is_list(state) and _has_asked_server(state):
+        return {name for name in missing if not _is_unreadable(cluster, state, name)}
     return missing.difference(_used_but_never_read(cluster, state))
 
 

@@ -1,9 +1,11 @@
 """A Pod keeps the phase Running when its node is lost, since no kubelet is left to change that."""
 
 import pytest
+from msgspec.structs import replace
 
 from failing_cluster.kubelets import Fault
 from ganger.domain.findings.phrase import Ref
+from ganger.live.advising.unread_objects import gone_nodes
 from ganger.queries.overview import unstarted_jobs
 from ganger.queries.why.question import why_job
 from ganger.store.log import EventLog
@@ -50,6 +52,15 @@ def test_a_running_pod_in_a_list(nodes, code):
     told = answer([*nodes, RUNNING], "Pod/default/p")
     assert told.started is (code is None)
     assert code is None or told.findings[0].code == code
+
+
+def test_a_node_that_the_api_server_does_not_list_is_gone(tmp_path):
+    with observed(tmp_path, added(node("n0"), RUNNING)) as cluster:
+        state = cluster.state.fork()
+        state.observed = replace(state.observed, source="objects")
+        assert gone_nodes(cluster, state) == set()
+        state.listed = {("Job.batch", "")}
+        assert gone_nodes(cluster, state) == {"n1"}
 
 
 def test_a_node_that_a_recording_has_never_seen_is_not_gone(tmp_path):
