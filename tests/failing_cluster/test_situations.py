@@ -366,6 +366,16 @@ def test_refusals_on_all_nodes_cost_no_further_victim_once_they_end(cluster_of, 
     assert cluster.nodes_of(small) == ["n4"]
 
 
+def test_a_paused_preemptor_does_not_take_a_victim_that_may_still_be_spared(cluster_of):
+    cluster = cluster_of(1, evicts_others=True)
+    cluster.kubelets.break_node("n0", Fault.REFILLED)
+    cluster.submit("red/urgent", priority=100)
+    cluster.run(20 * MINUTE)
+    evictions = cluster.safety.evictions
+    cluster.submit("blue/less-urgent", priority=10)
+    assert cluster.safety.evictions == len(cluster.told(ev.PodEvicted)) == evictions + 1
+
+
 def test_the_single_pods_of_a_job_share_their_pauses(cluster_of):
     cluster = cluster_of(1, evicts_others=True)
     cluster.kubelets.break_node("n0", Fault.REFILLED)

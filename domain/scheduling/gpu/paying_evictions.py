@@ -10,6 +10,9 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.preemption import PreemptionResult
 from ganger.domain.state.gpu.pauses import doubled, preemption_pause
+from ganger.domain.state.gpu.setbacks import Pause
+from ganger.domain.state.gpu.stuck import is_told_to_stop
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -22,7 +25,7 @@ _PAUSES_WITH_NOMINATIONS: Final = 3
 def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: int) -> PreemptionResult:
     """`answer`, or a pause in its place if it would evict Pods for `entity` too soon again."""
     pause = preemption_pause(state, entity)
-    if pause is None or all(pod.deletion is not None for pod in answer.victims):
+    if pause is None or all(_costs_nothing(state, pod, pause) for pod in answer.victims):
         return answer
     if now < pause.until_us:
         times, until = pause.times, pause.until_us
@@ -36,3 +39,8 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
         nominations=None if times <= _PAUSES_WITH_NOMINATIONS else {},
         pauses_until=until if pause.victims else None,
     )
+
+
+def _costs_nothing(state: State, victim: Pod, pause: Pause) -> bool:
+    """The victim of another preemptor is spared if that one loses its nomination before the deletion."""
+    return is_told_to_stop(state, victim) or (victim.deletion is not None and victim.key in pause.victims)

@@ -45,10 +45,14 @@ def _not_yet_stuck(state: State) -> Iterator[tuple[Pod, int]]:
         return
     for key in part.terminating:
         pod = state.pods[key]
-        # A victim that is not deleted yet in a real cluster has not been told to stop.
-        if key not in part.setbacks.stuck and pod.deletion and (pod.deletion_observed or not state.schedules):
+        if key not in part.setbacks.stuck and pod.deletion and is_told_to_stop(state, pod):
             patience = 0 if is_unreachable(state, str(pod.node)) else pod.deletion.grace * SECOND + after
             yield pod, pod.deletion.at + patience
+
+
+def is_told_to_stop(state: State, pod: Pod) -> bool:
+    """Whether `pod` is being deleted. In a real cluster, an eviction counts only once the watch shows it."""
+    return pod.deletion is not None and (pod.deletion_observed or not state.schedules)
 
 
 def is_unreachable(state: State, node: str) -> bool:
