@@ -5,7 +5,6 @@ from collections.abc import Iterator
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.state.state import State
-from ganger.live.foreign.gang_members import is_ours
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice
@@ -22,6 +21,8 @@ class ClassResources(Check):
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
     def run(self, case: Case) -> Iterator[Finding]:
+        from ganger.live.foreign.gang_members import is_ours  # slow to import
+
         state, asking = case.state, dict[str, set[str]]()
         for pod in case.job.pending:
             if is_ours(pod.spec.scheduler, state.schedules):
