@@ -72,7 +72,8 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             ends = [until for _, until, _ in plan.times if until is not None]
             until = max(ends) if len(ends) == len(plan.times) else None
             room = Reservation(job.subject, job.priority, purpose, tuple(plan.shares), since, until)
-            found.append(room._replace(successors=job.successors))
+            pods = min(len(plan.times), sum(share.pods for share in plan.shares))
+            found.append(room._replace(successors=job.successors, expected_pods=pods))
     return found
 
 

@@ -41,6 +41,8 @@ class Reservation(NamedTuple):
     expected_end_us: int | None = None
     """When the capacity of a hold is expected to be free, as of the last event."""
     successors: tuple[str, ...] = ()
+    expected_pods: int = 0
+    """For how many Pods capacity is kept. A Pod can have two shares: on its node, and on a spare node."""
 
     @property
     def entities(self) -> tuple[str, ...]:

@@ -187,17 +187,13 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
             f", {until(held)}",
         )
     job = next(iter(jobs_of(case, state.bound_below(*held.entity.split("/", 1))[:1])), Ref.of(held.entity))
-    return (f"capacity on {where} is reserved for {expected(state, held)} of ", job, f", {until(held)}")
+    return (f"capacity on {where} is reserved for {expected(held)} of ", job, f", {until(held)}")
 
 
-def expected(state: State, kept: Reservation) -> str:
-    """A member whose node has refused it has two shares: one on that node, and one on a spare node."""
+def expected(kept: Reservation) -> str:
     if kept.purpose is Purpose.FOLLOWERS:
         return "the Pods that follow the leader"
-    gang = state.gpu.vacancies.get(kept.entity)
-    lost = state.gpu.lost_replicas.get(kept.entity, ()) if gang is None else gang.expected
-    count = min(sum(share.pods for share in kept.shares), sum(each.since_us is not None for each in lost))
-    return number_of(count, "a lost member", f"{count} lost members")
+    return number_of(kept.expected_pods, "a lost member", f"{kept.expected_pods} lost members")
 
 
 def until(kept: Reservation) -> str:

@@ -53,7 +53,7 @@ class OwnRoom(Check):
         elif own.purpose is Purpose.LONG_WAIT:
             yield _holds(case, own)
         else:
-            where = f"for {expected(state, own)} on {named(compressed(own.nodes))}, {until(own)}"
+            where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
             why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
             yield _finding(

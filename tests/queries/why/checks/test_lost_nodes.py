@@ -39,6 +39,15 @@ def test_a_gang_with_a_member_on_a_lost_node_has_not_started(sqlite_store, code)
     assert [each.code for each in listed] == [f"startup.{code}"]
 
 
+def test_a_member_on_a_deleted_node_counts_as_one_lost_member(sqlite_store):
+    staged = StagedFailures(EventLog(sqlite_store, "real"), 3).submit("red/train", 2).run(10)
+    staged.world.server.remove("Node", "n1")
+    staged.world.settle()
+    told = why_job(staged.world.cluster, Ref.of("Job/red/train"))
+    (kept,) = (each.text for each in told.findings if each.code == "scheduling.roomKept")
+    assert "for a lost member on n2" in kept
+
+
 @pytest.mark.parametrize(
     ("nodes", "code"),
     [
