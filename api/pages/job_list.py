@@ -9,12 +9,12 @@ from pydantic import BaseModel, Field
 
 from ganger.api.pages.frame import At
 from ganger.api.pages.key_figures import KeyFigure
-from ganger.api.pages.words import length_of_time
 from ganger.api.routers.overview import seen_overview
 from ganger.domain.explaining.waiting.contention import started
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.queries.overview_items import UnstartedJob
@@ -87,7 +87,7 @@ def job_list(
     shown = rows[query.after : query.after + JOBS]
     figures = [KeyFigure(str(len(running)), number_of(len(running), "job runs", "jobs run")), *in_use]
     if ages := [row.age for row in waiting if row.age is not None]:
-        figures.insert(0, KeyFigure(length_of_time(max(ages)), "is the longest wait"))
+        figures.insert(0, KeyFigure(duration(max(ages)), "is the longest wait"))
     if gpus := sum(row.gpus for row in waiting):
         figures.insert(0, KeyFigure(str(gpus), f"{number_of(gpus, 'GPU', 'GPUs')} requested and waiting"))
     return {
@@ -116,5 +116,5 @@ def _waiting(job: UnstartedJob, now: int) -> _Row:
 
 def _running(case: Case) -> _Row:
     pods = case.job.bound
-    gpus = gpus_in(each for pod in pods for each in pod.spec.shape.requests)
+    gpus = gpu_devices_in(each for pod in pods for each in pod.spec.shape.requests)
     return _Row(counts_of(case), case.now - min(map(started, pods)), gpus)

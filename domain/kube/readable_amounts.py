@@ -1,8 +1,6 @@
 """Amounts of resources as people write them: `191.2 cpu`, `1956 GiB memory`, `8 nvidia.com/gpu`."""
 
-from collections.abc import Iterable
-from functools import lru_cache
-
+from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU, Amount, is_in_bytes, quantity_of
 
@@ -10,8 +8,6 @@ _DIGITS = 4
 """Fractions are rounded to so many digits. Whole numbers keep all of theirs."""
 
 _UNITS = (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10))
-
-_ACCELERATORS = ("gpu", "mig-", "tpu", "npu", "neuron", "gaudi", "ascend")
 
 
 def readable(resource: str, amount: Amount) -> str:
@@ -44,27 +40,6 @@ def scarce_first(resource: str) -> tuple[int, str]:
     if is_accelerator(resource):
         return 0, resource
     return (1 if "/" in resource else 2), resource
-
-
-def is_accelerator(resource: str) -> bool:
-    """Whether `resource` is a GPU or the like."""
-    return any(word in resource.lower() for word in _ACCELERATORS)
-
-
-def gpus_in(requests: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> int:
-    """How many GPUs and the like these amounts are."""
-    return sum(int(amount) for name, amount in requests if is_gpu(name, named))
-
-
-@lru_cache(maxsize=1024)
-def is_gpu(resource: str, named: tuple[str, ...] = ()) -> bool:
-    """Whether `resource` counts whole GPUs or the like, or is `named` as such by `gpuResources`."""
-    return resource in named or (is_accelerator(resource) and not _is_share(resource))
-
-
-def _is_share(resource: str) -> bool:
-    """Whether `resource` is a part of a device, such as `nvidia.com/gpumem`."""
-    return "mem" in resource or "core" in resource.rpartition("gpu")[2]
 
 
 def _rounded(amount: int, unit: int) -> str:

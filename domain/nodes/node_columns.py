@@ -12,9 +12,9 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.kube.resources import CPU, MEMORY, PODS
 from ganger.domain.kube.taints import Taint
 

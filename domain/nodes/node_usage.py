@@ -25,11 +25,11 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, Self, TypeVar, cast
 import numpy as np
 from numpy.typing import NDArray
 
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.host_ports import HostPorts
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
-from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.kube.resources import EPHEMERAL_STORAGE, GPU_DEVICES, PODS
 from ganger.domain.nodes.node_columns import CPU_AND_MEMORY, Mask, NodeColumns, Rows, Whole, whole_numbers
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes

@@ -14,10 +14,10 @@ import msgspec
 from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION, EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.kube.gpu_names import is_named_for_gpus
 from ganger.domain.kube.kinds import DEVICE_CLASS
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.log import events as ev
-from ganger.domain.state.claims.gpu_claims import is_named_for_gpus
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, NO_PROVISIONER, SELECTED_NODE
 
 SWITCHES: Final = frozenset(

@@ -18,12 +18,12 @@ import msgspec
 import numpy as np
 
 from ganger.domain.devices.device_objects import DeviceObjects
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
@@ -31,7 +31,7 @@ from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerReque
 from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.claims.gpu_claims import GpuClaims
+from ganger.domain.state.claims.gpu_claims import GpuClaims, classes_for_gpus
 from ganger.domain.state.gpu.part import GpuPart
 from ganger.domain.state.gpu.residents import Residents
 from ganger.domain.state.group_forest import Chain, Forest, Tree
@@ -209,11 +209,11 @@ class State:
         self._add_claims(pod, PodStage.PENDING)
 
     def gpus_of(self, pod: Pod) -> int:
-        """The GPUs that `pod` requests. Under the policy `gpu`, `gpuResources` and claimed GPUs count too.
+        """The GPU devices that `pod` requests. Under the policy `gpu`, `gpuResources` and claims count too.
 
         It does not change between `add_pod` and `remove_pod`.
         """
-        requested = gpus_in(pod.spec.shape.requests, self.gpu_claims.named) if pod.spec.extended else 0
+        requested = gpu_devices_in(pod.spec.shape.requests, self.gpu_claims.named) if pod.spec.extended else 0
         counted = self.gpu_claims.pods.get(pod.key)
         return requested if counted is None else requested + counted.gpus
 
@@ -246,7 +246,7 @@ class State:
         """
         index, devices = self.gpu_claims, self.devices
         had_classes, most = bool(index.classes), index.most_on_a_node
-        index.find_classes(() if self.policy is None else devices.classes.values())
+        index.classes = classes_for_gpus(() if self.policy is None else devices.classes.values(), index.named)
         if not (had_classes or index.classes or index.pods):
             return False
         for node in filter(None, devices.pools.nodes() if nodes is None else nodes):

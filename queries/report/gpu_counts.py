@@ -4,9 +4,9 @@ from functools import lru_cache
 
 import msgspec
 
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import gpus_in
-from ganger.domain.state.claims.gpu_claims import GpuClaims
+from ganger.domain.state.claims.gpu_claims import GpuClaims, classes_for_gpus
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.queries.report.rows import Capacity
@@ -34,7 +34,7 @@ class GpuCounts(msgspec.Struct):
         """A list does not tell of nodes that are gone. So those of the first list count from the time 0."""
         gpus = 0
         if node in state.node_records:
-            gpus = gpus_in(state.nodes.facts(node).allocatable.items(), state.gpu_claims.named)
+            gpus = gpu_devices_in(state.nodes.facts(node).allocatable.items(), state.gpu_claims.named)
             if state.devices.classes:
                 gpus = max(gpus, self._claims(state).on_node(state.devices, node))
         more = gpus - self.on_node.pop(node, 0)
@@ -49,10 +49,10 @@ class GpuCounts(msgspec.Struct):
         """The State has its own only under the policy `gpu`."""
         claims = GpuClaims()
         claims.named, claims.most_on_a_node = state.gpu_claims.named, self.most
-        claims.find_classes(state.devices.classes.values())
+        claims.classes = classes_for_gpus(state.devices.classes.values(), claims.named)
         return claims
 
 
 @lru_cache(maxsize=1024)
 def _requested(shape: PodShape, named: tuple[str, ...]) -> int:
-    return gpus_in(shape.requests, named)
+    return gpu_devices_in(shape.requests, named)

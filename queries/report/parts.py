@@ -13,7 +13,7 @@ from zlib import crc32
 import msgspec
 
 from ganger.domain.creation.defaults import with_defaults
-from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.resources import amounts_of, effective_requests
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
@@ -157,7 +157,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     def read_group(self, state: State, spec: Mapping[str, Any]) -> None:
         """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
         with suppress(*UNREADABLE):  # the Pods then tell the GPUs
-            summed = gpus_in(amounts_of(spec.get("requests") or {}).items())
+            summed = gpu_devices_in(amounts_of(spec.get("requests") or {}).items())
             self.gpus = summed + sum(each["number"] * _gpus(state, each) for each in spec.get("podSets", ()))
 
     def read_queued(self, kind: str, found: ReadObject, seen: Seen) -> list[int]:
@@ -248,4 +248,4 @@ def _gpus(state: State, template: Mapping[str, Any] | None) -> int:
 def _gpus_in_spec(text: bytes, named: tuple[str, ...]) -> int:
     """A template often has only limits, which become the requests of its Pods."""
     spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=KeptPodSpec)))
-    return max(0, gpus_in(effective_requests(with_defaults(spec, (), None)).items(), named))
+    return max(0, gpu_devices_in(effective_requests(with_defaults(spec, (), None)).items(), named))

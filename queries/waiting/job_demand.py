@@ -6,7 +6,7 @@ from typing import Any
 
 from ganger.domain.explaining.waiting.contention import waiting_since
 from ganger.domain.findings.finding import Finding
-from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.resources import amounts_of, effective_requests
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
@@ -25,7 +25,7 @@ def gpus_of(case: Case) -> int:
     if job.wanted is None and not job.pods:
         return sum(_said_by_groups(case))
     missing = (each.role.number * _gpus(each.spec) for each in creation_of(case.state, job).pods)
-    return gpus_in(each for pod in pods for each in pod.spec.shape.requests) + sum(missing)
+    return gpu_devices_in(each for pod in pods for each in pod.spec.shape.requests) + sum(missing)
 
 
 def _said_by_groups(case: Case) -> Iterator[int]:
@@ -33,14 +33,14 @@ def _said_by_groups(case: Case) -> Iterator[int]:
     for group in case.job.groups:
         spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
         if not spec.get("podSets"):
-            yield gpus_in(amounts_of(spec.get("requests") or {}).items())
+            yield gpu_devices_in(amounts_of(spec.get("requests") or {}).items())
         elif not why_not_planned(case.cluster, case.state, group):
             for pods in spec["podSets"]:
                 yield pods["number"] * _gpus(as_created(case.state, group.namespace, pods)["spec"])
 
 
 def _gpus(spec: Mapping[str, Any]) -> int:
-    return gpus_in(effective_requests(spec).items())
+    return gpu_devices_in(effective_requests(spec).items())
 
 
 def waits_since(case: Case, headline: Finding) -> int | None:

@@ -9,9 +9,9 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.nodes.eligibility import could_have
@@ -167,7 +167,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
 
     def gpus(self) -> Iterator[int]:
         """What each job requests."""
-        of_pod = {number: gpus_in(shape.requests) for number, shape in self.shapes().items()}
+        of_pod = {number: gpu_devices_in(shape.requests) for number, shape in self.shapes().items()}
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
 
     def sped_up(self, factor: int | Fraction) -> "Load":

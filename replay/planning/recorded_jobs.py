@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
 from ganger.queries.report.rows import JobRow
@@ -158,7 +158,7 @@ class RecordedJobs:
 def _likes(life: Life) -> tuple[object, ...]:
     """Pods are similar if they have the same spec, else if they have as many GPUs, else in any case."""
     shape = life.pod.spec.shape
-    return shape, gpus_in(shape.requests), None
+    return shape, gpu_devices_in(shape.requests), None
 
 
 def _was_given_up(life: Life, complete: int, row: JobRow) -> bool:

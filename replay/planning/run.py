@@ -13,8 +13,8 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP
@@ -246,7 +246,7 @@ class _Running:
     def gpu_use(self) -> float | None:
         """The share of all GPU time that Pods used, from the first submission until now."""
         totals = self.cluster.state.nodes.totals()
-        offered = gpus_in((name, has) for name, (has, _) in totals.items())
+        offered = gpu_devices_in((name, has) for name, (has, _) in totals.items())
         self._count_use()
         all_us = offered * (self._clock.now() - (self._first_us or 0))
         return round(self._gpu_us / all_us, 3) if all_us else None
@@ -330,7 +330,7 @@ class _Running:
 
     def _take(self, state: State, key: str) -> None:
         self._count_use()
-        self._on_nodes[key] = gpus = gpus_in(state.pods[key].spec.shape.requests)
+        self._on_nodes[key] = gpus = gpu_devices_in(state.pods[key].spec.shape.requests)
         self._used += gpus
         self.owed.settle(key, self._clock.now())
         active, _ = self._pods[key]

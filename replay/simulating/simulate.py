@@ -5,8 +5,8 @@ from dataclasses import dataclass
 from functools import partial
 
 from ganger.domain.errors import GangerError
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import (
     Event,
@@ -153,7 +153,7 @@ class _Tally:
                     pod = state.pods.get(updated.key)
                     if pod is not None and pod.terminal:
                         del self._running[updated.key]
-                        self._gpu_us += gpus_in(pod.spec.shape.requests) * (event.at - began)
+                        self._gpu_us += gpu_devices_in(pod.spec.shape.requests) * (event.at - began)
 
     def summary(self, *, nodes: int, skipped: int, gpus: int, started: int, ended: int) -> SimulationSummary:
         """The result at the end."""

@@ -10,8 +10,8 @@ from hypothesis.stateful import initialize, precondition, rule, run_state_machin
 from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodBound, SchedulerConfigured
 from ganger.domain.log.upcasters import CURRENT
@@ -128,7 +128,7 @@ def jumps_the_line(state, pod, node, hold):
     own = state.queue.entities.get(state.entity_name(pod))
     if own is None or own.priority > hold.priority or own.timestamp <= hold.since_us:
         return False
-    held = sum(gpus_in(each.shape.requests) * each.pods for each in hold.shares if each.node == node)
+    held = sum(gpu_devices_in(each.shape.requests) * each.pods for each in hold.shares if each.node == node)
     left = 8 - sum(map(state.gpus_of, (pod, *pods_on(state, [node]))))
     return held > max(left, 0) and state.gpus_of(pod) > 0 and own.name not in state.gpu.vacancies
 

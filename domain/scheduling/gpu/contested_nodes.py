@@ -9,8 +9,8 @@ from functools import lru_cache
 
 import numpy as np
 
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage

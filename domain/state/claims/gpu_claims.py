@@ -18,8 +18,8 @@ from msgspec.structs import replace
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import DeviceClassFacts
+from ganger.domain.kube.gpu_names import is_gpu, is_named_for_gpus
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.state.objects import Pod
 
@@ -49,15 +49,6 @@ class GpuClaims:
         other = copy(self)
         other.pods, other.users = self.pods.copy(), {key: pods.copy() for key, pods in self.users.items()}
         return other
-
-    def find_classes(self, classes: Iterable[DeviceClassFacts]) -> None:
-        """A DeviceClass is for GPUs by its name, or by the extended resource that it serves."""
-        self.classes = {
-            each.name: each
-            for each in classes
-            if is_named_for_gpus(each.name)
-            or any(is_gpu(name, self.named) for name in (each.name, each.extended_resource or ""))
-        }
 
     def on_node(self, devices: DeviceObjects, node: str) -> int:
         """How many GPUs the ResourceSlices give to `node` alone."""
@@ -110,8 +101,16 @@ class GpuClaims:
                 del self.users[claim]
 
 
-def is_named_for_gpus(device_class: str) -> bool:
-    return device_class.startswith("mig.") or is_gpu(device_class)
+def classes_for_gpus(
+    classes: Iterable[DeviceClassFacts], named: tuple[str, ...]
+) -> dict[str, DeviceClassFacts]:
+    """A DeviceClass is for GPUs by its name, or by the extended resource that it serves."""
+    return {
+        each.name: each
+        for each in classes
+        if is_named_for_gpus(each.name)
+        or any(is_gpu(name, named) for name in (each.name, each.extended_resource or ""))
+    }
 
 
 @lru_cache(maxsize=1024)

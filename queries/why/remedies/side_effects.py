@@ -10,9 +10,9 @@ from ganger.domain.counterfactuals.protected_pods import SERVICES, ProtectedPods
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Loss, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import gpus_in
 from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, tolerated
 from ganger.domain.kube.times import SECOND
@@ -113,7 +113,7 @@ def _loss(job: Ref, pods: Sequence[Pod], now: int) -> Loss:
     return Loss(
         subject=job.subject,
         pods=len(pods),
-        gpus=gpus_in(requests),
+        gpus=gpu_devices_in(requests),
         run_seconds=sum(max(now - pod.started_us, 0) for pod in pods if pod.started_us is not None) // SECOND,
     )
 

@@ -11,8 +11,8 @@ from ganger.domain.explaining.waiting.contention import Contention, contention_o
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.kube.ages import duration
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.kube.readable_amounts import is_gpu
 from ganger.domain.state.objects import POD_GROUP
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 

@@ -16,7 +16,7 @@ from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.readable_amounts import gpus_in
+from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
@@ -148,7 +148,7 @@ def _remedies(stalled: _Stalled, step: int) -> list[Remedy]:
 def _stopping(stalled: _Stalled, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     """`remedy`, which stops `pods` before their replacements run."""
     run_us = sum(max(stalled.case.now - pod.started_us, 0) for pod in pods if pod.started_us)
-    gpus = gpus_in(each for pod in pods for each in pod.spec.shape.requests)
+    gpus = gpu_devices_in(each for pod in pods for each in pod.spec.shape.requests)
     loss = Loss(subject=remedy.subjects[0], pods=len(pods), gpus=gpus, run_seconds=run_us // SECOND)
     return replace(remedy, loses=(loss,))
 

@@ -1,0 +1,178 @@
+"""A GPU is a card. What share of a card each resource of a node is, and the model of its cards.
+
+Sources: the labels of NVIDIA's GPU Feature Discovery and of GKE, and AMD's device plugin.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from typing import Final, TypeAlias
+
+import msgspec
+
+from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
+from ganger.domain.kube.resources import Amount
+from ganger.domain.kube.taints import number_in
+
+Gpus: TypeAlias = int
+"""A number of GPUs, in units of 1/CARD. Sums of shares are exact, and equal on every machine."""
+
+CARD: Final[Gpus] = 18_018_000
+"""One whole GPU. It is a multiple of 1,000 and of all numbers up to 16."""
+
+OWN_MODEL_LABEL: Final = "ganger.dev/gpu-model"
+_PRODUCT: Final = "nvidia.com/gpu.product"
+MODEL_LABELS: Final = (
+    OWN_MODEL_LABEL,
+    _PRODUCT,
+    "amd.com/gpu.product-name",
+    "cloud.google.com/gke-accelerator",
+    "cloud.google.com/gke-tpu-accelerator",
+    "k8s.amazonaws.com/accelerator",
+    "karpenter.k8s.aws/instance-gpu-name",
+)
+"""The first of these that a node has names its model."""
+
+_NVIDIA: Final = "nvidia.com/gpu"
+_GKE_PROFILE: Final = "cloud.google.com/gke-gpu-partition-size"
+_GKE_REPLICAS: Final = "cloud.google.com/gke-max-shared-clients-per-gpu"
+_MEMORY: Final = "nvidia.com/gpu.memory"
+_AMD_PARTITION: Final = "amd.com/gpu.compute-memory-partition"
+SHARING_LABELS: Final = (
+    *(f"{_NVIDIA}.count", f"{_NVIDIA}.replicas", _MEMORY),
+    *(_GKE_PROFILE, _GKE_REPLICAS, _AMD_PARTITION),
+)
+"""The usual labels that say how the cards of a node are divided."""
+
+_SHARING: Final = re.compile(r"(-MIG-.*|-SHARED)$")
+_PROFILE: Final = re.compile(r"(?<![0-9a-z])(?:([1-7])c\.)?(([1-7])g\.[0-9]+gb)")
+_OF_FOUR_SLICES: Final = frozenset({"1g.6gb", "2g.12gb", "4g.24gb", "2g.48gb", "4g.96gb"})
+"""The MIG profiles of the A30 and the RTX PRO 6000. The other cards have seven compute slices."""
+_PARTITION: Final = re.compile(r"([cdqst])px_nps")
+_PARTITIONS: Final = {"s": 1, "d": 2, "t": 3, "q": 4, "c": 8}
+_NEURON_CORE: Final = "aws.amazon.com/neuroncore"
+_NEURON_DEVICES: Final = ("aws.amazon.com/neuron", "aws.amazon.com/neurondevice")
+_VIRTUAL: Final = re.compile(r"(?<![a-z])([sv](gpu|npu)|shared|koordinator)(?![a-z])")
+
+
+class Share(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """`units` of a resource are so many `cards`. If it is not `known`, that is a guess."""
+
+    cards: int = 1
+    units: int = 1
+    known: bool = True
+
+    def of(self, amount: int) -> Gpus:
+        """Rounded down, so that the Pods of a node never have more than the node."""
+        return amount * self.cards * CARD // self.units
+
+
+class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
+    """The GPUs of a node. `model` is empty if nothing tells it, and `memory_mib`, that of one card, is 0.
+
+    `offers` are the amounts of its resources for GPUs, and `shares` what each is of a card. Both are sorted.
+    """
+
+    total: Gpus = 0
+    model: str = ""
+    offers: tuple[tuple[str, int], ...] = ()
+    shares: tuple[tuple[str, Share], ...] = ()
+    memory_mib: int = 0
+
+    def share(self, resource: str, named: tuple[str, ...] = ()) -> Share:
+        """A resource that the node does not offer counts by its name alone."""
+        return dict(self.shares).get(resource) or _share(resource, {}, {}, named)
+
+    def gpus_in(self, amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> Gpus:
+        """What a Pod with these requests has on this node."""
+        return sum(self.share(name, named).of(amount) for name, amount in gpu_amounts(amounts, named))
+
+
+ANY_NODE: Final = Cards()
+"""Stands for a node of which nothing is known."""
+
+
+def rounded_up(gpus: Gpus) -> int:
+    """In whole cards, for fields that are integers."""
+    return -(-gpus // CARD)
+
+
+def as_number(gpus: Gpus) -> float:
+    """In cards, with six decimals at most. A whole number is an int."""
+    return gpus // CARD if not gpus % CARD else (gpus * 10**6 + CARD // 2) // CARD / 10**6
+
+
+def gpu_amounts(
+    amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()
+) -> tuple[tuple[str, int], ...]:
+    """Those of `amounts` that are GPUs or parts of GPUs, sorted."""
+    found = ((name, int(amount)) for name, amount in amounts if is_accelerator(name) or name in named)
+    return tuple(sorted(each for each in found if each[1] > 0))
+
+
+def cards_of(
+    labels: Mapping[str, str], allocatable: Mapping[str, Amount], named: tuple[str, ...] = ()
+) -> Cards:
+    """The GPUs that device plugins offer on a node. `named` is the setting `gpuResources`."""
+    offers = dict(gpu_amounts(allocatable.items(), named))
+    shares = {name: _share(name, labels, offers, named) for name in offers}
+    gpus = {name: shares[name].of(amount) for name, amount in offers.items()}
+    neurons = max(gpus.pop(name, 0) for name in (_NEURON_CORE, *_NEURON_DEVICES))  # one chip, by three names
+    memory = _number(labels, _MEMORY)
+    return Cards(
+        sum(gpus.values()) + neurons, model_of(labels), tuple(offers.items()), tuple(shares.items()), memory
+    )
+
+
+def model_of(labels: Mapping[str, str]) -> str:
+    """That of the cards of a node, however they are divided; empty if no label tells it."""
+    of_slices = sorted(
+        key for key in labels if key.startswith("nvidia.com/mig-") and key.endswith(".product")
+    )
+    return _SHARING.sub("", next(filter(None, map(labels.get, (*MODEL_LABELS, *of_slices))), ""))
+
+
+def mig_share(text: str, model: str = "") -> Share | None:
+    """The share of the compute slices that a MIG profile in `text`, such as `3g.40gb`, has; else None."""
+    if (found := _PROFILE.search(text)) is None:
+        return None
+    slices, profile = int(found[1] or found[3]), found[2]
+    if profile == "1g.24gb":  # both the RTX PRO 6000 and the H100 with 94 or 96 GB have it
+        return Share(slices, 4 if "rtx" in model.lower() else 7, known=bool(model))
+    return Share(slices, 4 if profile in _OF_FOUR_SLICES else 7)
+
+
+def _share(
+    resource: str, labels: Mapping[str, str], offers: Mapping[str, int], named: tuple[str, ...]
+) -> Share:
+    if resource == _NEURON_CORE:
+        devices = max(offers.get(name, 0) for name in _NEURON_DEVICES)
+        return Share(devices, offers[resource]) if devices else Share(1, 2, known=False)
+    if not is_gpu(resource, named):  # memory or cores, which a Pod requests beside a device
+        return Share(0, known=False)
+    plain = resource.removesuffix(".shared")
+    device, replicas = _device(plain, labels), _replicas(plain, labels, offers.get(resource, 0))
+    is_known = device.known and (replicas > 1 or resource in named or not _VIRTUAL.search(resource))
+    return Share(device.cards, device.units * replicas, is_known)
+
+
+def _device(resource: str, labels: Mapping[str, str]) -> Share:
+    """A node whose cards are all divided alike can offer the parts under the name of whole GPUs."""
+    model, name = model_of(labels), resource
+    if resource == _NVIDIA:
+        name = labels.get(_GKE_PROFILE) or labels.get(_PRODUCT, "")
+    elif resource == "amd.com/gpu":
+        name = labels.get(_AMD_PARTITION, "")
+    if partition := _PARTITION.search(name):  # CPX makes one partition of each die, and the MI300X has 8
+        return Share(1, _PARTITIONS[partition[1]], known=partition[1] != "c" or "MI300X" in model)
+    return mig_share(name, model) or Share(known="mig-" not in resource)
+
+
+def _replicas(resource: str, labels: Mapping[str, str], offered: int) -> int:
+    """How many Pods take turns on one device. Without such a label, more units than devices tell it."""
+    told = max(_number(labels, f"{resource}.replicas"), _number(labels, _GKE_REPLICAS))
+    devices = _number(labels, f"{resource}.count")
+    return max(told if told > 1 or not devices else -(-offered // devices), 1)
+
+
+def _number(labels: Mapping[str, str], key: str) -> int:
+    return max(number_in(labels.get(key, "")) or 0, 0)

@@ -1,0 +1,299 @@
+"""The GPUs of the Pods, templates and nodes of a State, whichever scheduler decides.
+
+A Pod on a node counts by that node. Any other counts by the nodes that it could use: as much as it would have
+on the one with the largest devices.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.devices.device import Device
+from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
+from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest, ResourceClaimFacts
+from ganger.domain.gpus.cards import ANY_NODE, CARD, Cards, Gpus, Share, cards_of, gpu_amounts
+from ganger.domain.gpus.devices import GpuDevice, gpu_device, gpus_of
+from ganger.domain.gpus.fractions import MEMORY, GpuFraction, fraction_in, may_have_fraction, reserves_card
+from ganger.domain.gpus.needs import Need
+from ganger.domain.kube.gpu_names import is_gpu
+from ganger.domain.kube.resources import Amount
+from ganger.domain.state.claims.gpu_claims import classes_for_gpus
+from ganger.domain.state.objects import Pod, SchedulingSpec
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import read_template
+
+_MOST_KEPT: Final = 4096
+
+
+class PodGpus(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defaults=True):
+    """A Pod has its `own` GPUs, and `shared` ones by the key of a claim that other Pods can use, too.
+
+    `model` is empty without a node. `unknown` names the resources whose share of a card is a guess.
+    """
+
+    own: Gpus = 0
+    need: Need | None = None
+    model: str = ""
+    shared: tuple[tuple[str, Gpus], ...] = ()
+    unknown: tuple[str, ...] = ()
+
+
+NO_GPUS: Final = PodGpus()
+
+
+def total_of(pods: Iterable[tuple[int, PodGpus]]) -> Gpus:
+    """Of so many Pods of each kind. A shared claim counts once."""
+    own, shared = 0, dict[str, Gpus]()
+    for count, each in pods:
+        own += count * each.own
+        shared.update(each.shared if count else ())
+    return own + sum(shared.values())
+
+
+class GpuCounts:
+    """It keeps what it has found out about nodes. If `state` changes them, call `forget`."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._cards: dict[str, Cards] = {}
+        self._devices: dict[str, list[GpuDevice]] = {}
+        self._divided: frozenset[str] | None = None
+        self._plain: dict[tuple[SchedulingSpec, Cards | None, GpuFraction | None, bool], PodGpus] = {}
+        self._requested: dict[tuple[DeviceRequest, str | None], Gpus] = {}
+
+    def forget(self, nodes: Iterable[str]) -> None:
+        """These nodes have changed, or their devices, or the DeviceClasses or `gpuResources` have."""
+        for node in nodes:
+            self._cards.pop(node, None)
+            self._devices.pop(node, None)
+        self._divided, self._plain, self._requested = None, {}, {}
+
+    def of_node(self, node: str) -> Cards:
+        """A device plugin and a DRA driver that run on one node offer the same cards."""
+        if (cards := self._cards.get(node)) is not None:
+            return cards
+        if node not in self._state.node_records:
+            return ANY_NODE
+        facts = self._state.nodes.facts(node)
+        cards = cards_of(facts.labels, facts.allocatable, self._state.gpu_claims.named)
+        if devices := self._devices_on(node):
+            unknown = {each.device.id.driver: Share(known=False) for each in devices if not each.known}
+            cards = replace(
+                cards,
+                total=max(cards.total, gpus_of(devices)),
+                model=cards.model or devices[0].model,
+                offers=tuple(sorted((dict(self._offered_by_classes(devices)) | dict(cards.offers)).items())),
+                shares=tuple(sorted((unknown | dict(cards.shares)).items())),
+            )
+        self._cards[node] = cards
+        return cards
+
+    def of_pod(self, pod: Pod, fraction: GpuFraction | None = None) -> PodGpus:
+        """`fraction` is what the annotations of a Pod that `may_have_fraction` ask for."""
+        spec = pod.spec
+        if not (spec.extended or spec.entries or fraction) or reserves_card(pod):
+            return NO_GPUS
+        found = self._without_claims(spec, pod.node, fraction, is_admitted=not spec.gates)
+        if not spec.entries:
+            return found
+        claimant = self._state.claimant(pod)
+        of_group = () if claimant.group is None else claimant.group.entries
+        shared_by = {entry.name: pod.group or "" for entry in spec.entries if entry in of_group}
+        return self._with_claims(found, spec, pod.namespace, pod.node, claimant.claim_names(), shared_by)
+
+    def of_template(self, namespace: str, template: Mapping[str, Any]) -> PodGpus:
+        """Of one Pod that is yet to be made. A template often has only limits, which become requests."""
+        spec = read_template(msgspec.json.encode(with_defaults(template.get("spec") or {}, (), None)))
+        annotations = (template.get("metadata") or {}).get("annotations")
+        return self.of_spec(namespace, spec, fraction_in(annotations))
+
+    def of_spec(self, namespace: str, spec: SchedulingSpec, fraction: GpuFraction | None = None) -> PodGpus:
+        """As `of_template`, for one that has been read."""
+        found = self._without_claims(spec, None, fraction, is_admitted=False)
+        if not spec.entries:
+            return found
+        names = {entry.name: entry.claim for entry in spec.entries if entry.claim}
+        return self._with_claims(found, spec, namespace, None, names, {})
+
+    def of_amounts(self, amounts: Mapping[str, Amount]) -> PodGpus:
+        """Of the sum of the requests of several Pods, as a PodGroup of Volcano has it."""
+        requests = gpu_amounts(amounts.items(), self._state.gpu_claims.named)
+        need = Need(tuple((name, 1) for name, _ in requests if is_gpu(name)))
+        return self._largest(requests, None, need) if requests else NO_GPUS
+
+    # Requests and fractions
+
+    def _without_claims(
+        self, spec: SchedulingSpec, node: str | None, fraction: GpuFraction | None, *, is_admitted: bool
+    ) -> PodGpus:
+        cards = None if node is None else self.of_node(node)
+        if (found := self._plain.get(key := (spec, cards, fraction, is_admitted))) is not None:
+            return found
+        shape, named = spec.shape, self._named(spec)
+        requests = gpu_amounts(shape.requests, named)
+        fraction = fraction if may_have_fraction(spec) and not requests else None
+        devices = tuple(each for each in requests if ANY_NODE.share(each[0], named).cards)
+        need = Need(devices, shape.node_selector, shape.required, shape.tolerations if is_admitted else None)
+        if not (requests or fraction or spec.entries):
+            found = NO_GPUS
+        elif cards is None:
+            found = self._largest(requests, fraction, need, named)
+        else:
+            found = _on(cards, requests, fraction, need, named)
+        if len(self._plain) >= _MOST_KEPT:
+            self._plain.clear()
+        self._plain[key] = found
+        return found
+
+    def _named(self, spec: SchedulingSpec) -> tuple[str, ...]:
+        """The resources that are GPUs whatever their names: by `gpuResources`, or by their DeviceClass."""
+        named, devices = self._state.gpu_claims.named, self._state.devices
+        if not devices.classes:
+            return named
+        classes = classes_for_gpus(devices.classes.values(), named)
+        served = ((name, devices.class_for(name)) for name, _ in spec.shape.requests)
+        return (*named, *(name for name, serving in served if serving and serving.name in classes))
+
+    def _largest(
+        self,
+        requests: tuple[tuple[str, int], ...],
+        fraction: GpuFraction | None,
+        need: Need,
+        named: tuple[str, ...] = (),
+    ) -> PodGpus:
+        kinds: Iterable[Cards] = ()
+        if (fraction and not fraction.part) or not self._divided_resources().isdisjoint(dict(requests)):
+            kinds = dict.fromkeys(self.of_node(node) for node in self._nodes_for(need))
+        counted = [_on(cards, requests, fraction, need, named) for cards in kinds or (ANY_NODE,)]
+        return replace(max(counted, key=lambda each: each.own), model="")
+
+    def _divided_resources(self) -> frozenset[str]:
+        """Those whose share of a card depends on the node."""
+        if self._divided is None:
+            shares = {each for node in self._state.node_records for each in self.of_node(node).shares}
+            self._divided = frozenset(name for name, share in shares if share != ANY_NODE.share(name))
+        return self._divided
+
+    def _nodes_for(self, need: Need) -> Iterator[str]:
+        for node in sorted(self._state.node_records):
+            facts, cards = self._state.nodes.facts(node), self.of_node(node)
+            if cards.total and need.is_met_by(node, facts.labels, facts.taints, dict(cards.offers)):
+                yield node
+
+    # Claims
+
+    def _with_claims(
+        self,
+        found: PodGpus,
+        spec: SchedulingSpec,
+        namespace: str,
+        node: str | None,
+        names: Mapping[str, str | None],
+        shared_by: Mapping[str, str],
+    ) -> PodGpus:
+        """`names` are those of the claims, by entry. A missing one counts by its template."""
+        objects, need = self._state.devices, found.need or Need()
+        own, model, shared, amounts = found.own, found.model, dict[str, Gpus](), dict(need.amounts)
+        for entry in spec.entries:
+            if (name := names.get(entry.name, "")) is None:
+                continue
+            claim = objects.claims.get(f"{namespace}/{name}")
+            asked = claim.spec if claim else objects.templates.get(f"{namespace}/{entry.template}")
+            gpus, of_devices = self._allocated(claim, node) or (self._asked(asked, node), "")
+            if not gpus:
+                continue
+            model = model or of_devices
+            for alternatives in asked.requests if asked else ():
+                if len(alternatives) == 1 and self._request(alternatives[0], node):
+                    amounts[CLASS_RESOURCE_PREFIX + alternatives[0].device_class] = alternatives[0].count or 1
+            if entry.claim or entry.name in shared_by:
+                shared[
+                    f"{namespace}/{entry.claim}" if entry.claim else f"{shared_by[entry.name]}/{entry.name}"
+                ] = gpus
+            else:
+                own += gpus
+        if not (own or shared or found.unknown):
+            return NO_GPUS
+        need = replace(need, amounts=tuple(sorted(amounts.items())))
+        return PodGpus(own, need, model, tuple(sorted(shared.items())), found.unknown)
+
+    def _allocated(self, claim: ResourceClaimFacts | None, node: str | None) -> tuple[Gpus, str] | None:
+        """The GPUs of a claim, and their model. None unless `node` is known to have some of its devices."""
+        if claim is None or node is None:
+            return None
+        known = {each.device.id: each for each in self._devices_on(node)}
+        results = [(known[each.device_id], each) for each in claim.devices if each.device_id in known]
+        if not results:
+            return None
+        gpus = sum(device.allocated(result) for device, result in results if not result.admin_access)
+        return gpus, results[0][0].model
+
+    def _asked(self, asked: ClaimedDevices | None, node: str | None) -> Gpus:
+        """Of alternatives, the first counts."""
+        return sum(self._request(first, node) for first, *_ in asked.requests) if asked else 0
+
+    def _request(self, request: DeviceRequest, node: str | None) -> Gpus:
+        """By the devices of `node`, else of the first node that has some for it, else in whole cards."""
+        if (gpus := self._requested.get((request, node))) is not None:
+            return gpus
+        state = self._state
+        serving = state.devices.classes.get(request.device_class)
+        if serving is None or request.admin_access:
+            return 0
+        selectors = serving.selectors + request.selectors
+        nodes = sorted(state.node_records) if node is None else [node]
+        matching = (
+            [each for each in self._devices_on(on) if _matches(selectors, each.device)] for on in nodes
+        )
+        if devices := next(filter(None, matching), None):
+            largest = max(each.gpus for each in devices)
+            gpus = gpus_of(devices) if request.count is None else request.count * largest
+        else:
+            gpus = (request.count or 1) * CARD * bool(classes_for_gpus([serving], state.gpu_claims.named))
+        self._requested[request, node] = gpus
+        return gpus
+
+    def _devices_on(self, node: str) -> list[GpuDevice]:
+        """The GPUs that ResourceSlices give to `node` alone: by the name of their driver, or of a class."""
+        objects = self._state.devices
+        if not objects.classes:
+            return []
+        if (found := self._devices.get(node)) is None:
+            classes = classes_for_gpus(objects.classes.values(), self._state.gpu_claims.named).values()
+            found = self._devices[node] = [
+                gpu_device(pool, device)
+                for pool in objects.pools.near(node)
+                for device in pool.devices
+                if device.reach.node_name == node
+                and (is_gpu(device.id.driver) or any(_matches(each.selectors, device) for each in classes))
+            ]
+        return found
+
+    def _offered_by_classes(self, devices: list[GpuDevice]) -> Iterator[tuple[str, int]]:
+        for each in self._state.devices.classes.values():
+            if count := sum(_matches(each.selectors, one.device) for one in devices):
+                names = CLASS_RESOURCE_PREFIX + each.name, each.extended_resource
+                yield from ((name, count) for name in names if name)
+
+
+def _on(
+    cards: Cards,
+    requests: tuple[tuple[str, int], ...],
+    fraction: GpuFraction | None,
+    need: Need,
+    named: tuple[str, ...],
+) -> PodGpus:
+    shares = [(name, cards.share(name, named), amount) for name, amount in requests]
+    if fraction is not None:
+        shares.append((MEMORY, fraction.share_of(cards), fraction.devices))
+    own = sum(share.of(amount) for _, share, amount in shares)
+    return PodGpus(own, need, cards.model, (), tuple(name for name, share, _ in shares if not share.known))
+
+
+def _matches(selectors: Iterable[str], device: Device) -> bool:
+    from ganger.domain.devices.selection import selector_answer  # CEL is slow to import
+
+    return all(selector_answer(selector, device)[0] is True for selector in selectors)

@@ -1,0 +1,60 @@
+"""The parts of a GPU that KAI gives to Pods. They ask in annotations, and another Pod requests the card.
+
+Source: KAI-Scheduler, pkg/common/constants and pkg/binder/binding/resourcereservation.
+"""
+
+import re
+from collections.abc import Mapping
+from fractions import Fraction
+from typing import Final
+
+import msgspec
+
+from ganger.domain.gpus.cards import CARD, Cards, Share
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.taints import number_in
+from ganger.domain.state.objects import Pod, SchedulingSpec
+
+FRACTION, MEMORY, DEVICES = ANNOTATIONS = ("gpu-fraction", "gpu-memory", "gpu-fraction-num-devices")
+GROUP_LABEL: Final = "runai-gpu-group"
+"""The Pods with one value share a card."""
+
+_NUMBER: Final = re.compile(r"[01]?\.[0-9]{1,20}|1")
+
+
+class GpuFraction(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """On each of so many `devices`, a Pod asks for a `part` in units of 1/CARD, or else for `memory_mib`."""
+
+    part: int = 0
+    memory_mib: int = 0
+    devices: int = 1
+
+    def share_of(self, cards: Cards) -> Share:
+        """Of one device. Without the memory of the cards, it counts as a whole one."""
+        if self.part:
+            return Share(self.part, CARD)
+        if not cards.memory_mib:
+            return Share(known=False)
+        return Share(min(self.memory_mib, cards.memory_mib), cards.memory_mib)
+
+
+def fraction_in(annotations: Mapping[str, object] | None) -> GpuFraction | None:
+    """None if the annotations of a Pod ask for no part of a GPU."""
+    if not annotations:
+        return None
+    text, memory, devices = (str(annotations.get(key, "")) for key in ANNOTATIONS)
+    part = min(int(Fraction(text) * CARD), CARD) if _NUMBER.fullmatch(text) else 0
+    found = GpuFraction(part, max(number_in(memory) or 0, 0), max(number_in(devices) or 1, 1))
+    return found if found.part or found.memory_mib else None
+
+
+def may_have_fraction(spec: SchedulingSpec) -> bool:
+    """Whether its annotations are worth reading. kube-scheduler ignores them."""
+    return spec.scheduler != DEFAULT_SCHEDULER
+
+
+def reserves_card(pod: Pod) -> bool:
+    """Whether `pod` only keeps a card for Pods with fractions. A tenant cannot choose its namespace."""
+    if "reservation/gpu-reservation-" not in pod.key:
+        return False
+    return any(key == GROUP_LABEL for key, _ in pod.labels)

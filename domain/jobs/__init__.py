@@ -1,0 +1,1 @@
+"""The life of a job: its stages, when it has started, and how long it has waited."""

@@ -1,0 +1,46 @@
+"""Which resources and DeviceClasses stand for GPUs and the like, by the words in their names.
+
+The scheduler counts these devices, since they are what it can give to a Pod. `domain.gpus` says what share of
+a card each one is.
+"""
+
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+from typing import Final
+
+from ganger.domain.kube.resources import Amount
+
+_PARTS: Final = "mem|memory|cores?|millicores|tiles|monitoring"
+
+
+def _words(pattern: str) -> re.Pattern[str]:
+    return re.compile(f"(?<![a-z])(?:{pattern})(?![a-z])")
+
+
+_ACCELERATOR: Final = _words(
+    f"(?:[a-z]?(?:gpu|npu)|tpu)(?:s|{_PARTS})?|mig(?=-)|neuron(?:core|device)?|gaudi|ascend|[cdqst]px_nps"
+)
+_PART: Final = _words(f"(?:[a-z]?gpu|neuron)?(?:{_PARTS})")
+
+
+@lru_cache(maxsize=1024)
+def is_accelerator(resource: str) -> bool:
+    """Whether `resource` is a GPU or the like, or a part of one. `smarter-devices/uinput` is no NPU."""
+    return _ACCELERATOR.search(resource.lower()) is not None
+
+
+@lru_cache(maxsize=1024)
+def is_gpu(resource: str, named: tuple[str, ...] = ()) -> bool:
+    """Whether `resource` counts devices, unlike `nvidia.com/gpumem`, or is `named` by `gpuResources`."""
+    name = resource.rpartition("/")[2].lower()
+    return resource in named or (is_accelerator(resource) and _PART.search(name) is None)
+
+
+def is_named_for_gpus(device_class: str) -> bool:
+    return device_class.startswith("mig.") or is_gpu(device_class)
+
+
+def gpu_devices_in(requests: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> int:
+    """How many devices these amounts are. A slice of a card counts as one."""
+    return sum(int(amount) for name, amount in requests if is_gpu(name, named))
