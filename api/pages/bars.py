@@ -4,7 +4,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
 from ganger.api.pages.time_axis import Tick, ticks
-from ganger.api.pages.words import length_of_time, short_time
+from ganger.api.pages.words import short_time
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import rfc3339
 
 _THINNEST: Final = 0.4
@@ -26,7 +27,7 @@ class Period(NamedTuple):
         begin = short_time(rfc3339(self.begin))
         if self.end is None:
             return f"{self.kind} since {begin}"
-        return f"{_VERBS[self.kind]} for {length_of_time(self.end - self.begin)} from {begin}"
+        return f"{_VERBS[self.kind]} for {duration(self.end - self.begin)} from {begin}"
 
 
 class BarRow(NamedTuple):

@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.links import Links
 from ganger.api.pages.time_axis import percent_of, ticks
-from ganger.api.pages.words import length_of_time
 from ganger.domain.explaining.figures import title
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import named, so_many
@@ -53,7 +53,7 @@ class TrialView:
         name, start, without = _name(self._tried.object), self._tried.start_with, self._tried.start_without
         never = "does not start"
         if not self._tried.complete:
-            never += f" within {length_of_time(self._length)}"
+            never += f" within {duration(self._length)}"
         if start is None:
             return f"{name} {never} in this simulation, even with the change."
         part = f", with {start.pods} of {start.pods + start.pending_pods} Pods" if start.pending_pods else ""
@@ -113,7 +113,7 @@ def _name(subject: str) -> str:
 
 
 def _when(start: StartInFork) -> str:
-    return "at once" if start.after_us < SECOND else f"after {length_of_time(start.after_us)}"
+    return "at once" if start.after_us < SECOND else f"after {duration(start.after_us)}"
 
 
 def _effect(job: AffectedJob) -> str:
@@ -125,7 +125,7 @@ def _effect(job: AffectedJob) -> str:
         return f"{so_many(abs(pods), 'Pod')} {'preempted' if pods > 0 else 'not preempted'}"
     if abs(longer) >= SECOND:
         least = "over " if left_waiting * longer > 0 else ""
-        return f"waits {least}{length_of_time(abs(longer))} {'longer' if longer > 0 else 'less'}"
+        return f"waits {least}{duration(abs(longer))} {'longer' if longer > 0 else 'less'}"
     if left_waiting:
         return "does not start" if left_waiting > 0 else "no longer waits"
     return "waits about as long"

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.api.pages.words import length_of_time, unit, with_gpus
+from ganger.api.pages.words import unit, with_gpus
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
@@ -43,7 +44,7 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
     if answer.waiting_since is None:
         return
     waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
-    yield KeyFigure(length_of_time(waited), "waiting, since", answer.waiting_since)
+    yield KeyFigure(duration(waited), "waiting, since", answer.waiting_since)
     yield from _attempts(answer)
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
@@ -59,15 +60,13 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
     """The numbers of an object that has started, and perhaps has `ended` (microseconds)."""
     if progress.started is None:
         return
-    yield KeyFigure(length_of_time(progress.waited), "waited, until", rfc3339(progress.started))
+    yield KeyFigure(duration(progress.waited), "waited, until", rfc3339(progress.started))
     yield from _attempts(answer)
     nodes = so_many(progress.nodes, "node")
     if ended is not None:
-        yield KeyFigure(length_of_time(ended - progress.started), f"ran on {nodes}")
+        yield KeyFigure(duration(ended - progress.started), f"ran on {nodes}")
     elif not progress.phases.keys() <= set(TERMINAL_PHASES):
-        yield KeyFigure(
-            length_of_time(parse_rfc3339(answer.at.time) - progress.started), f"on {nodes} so far"
-        )
+        yield KeyFigure(duration(parse_rfc3339(answer.at.time) - progress.started), f"on {nodes} so far")
 
 
 def figures_of_cluster(state: State) -> list[KeyFigure]:

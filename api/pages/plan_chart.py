@@ -10,8 +10,7 @@ from typing import Final, NamedTuple
 
 from ganger.api.pages.templating import part
 from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
-from ganger.domain.kube.ages import duration
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.ages import duration_of_seconds
 from ganger.replay.planning.goal import Goal
 from ganger.replay.planning.plan import Plan
 from ganger.replay.planning.run import Run
@@ -105,7 +104,7 @@ def _panel(figure: str, lines: Sequence[Line], nodes: tuple[int, int], goal: Goa
         return round(100 - 100 * log1p(seconds / _LINEAR_S) / log1p(top / _LINEAR_S), 2)
 
     def point(line: Line, run: Run) -> Point:
-        text = f"{line.name}, {run.nodes} nodes: {duration(round(wait(run) * SECOND))}"
+        text = f"{line.name}, {run.nodes} nodes: {duration_of_seconds(wait(run))}"
         return Point(
             percent_of(run.nodes, *nodes), depth(wait(run)), text, _is_whole(run), run.nodes == line.enough
         )

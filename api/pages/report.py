@@ -22,12 +22,13 @@ from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import table_of
 from ganger.api.queries import state_in, time
 from ganger.api.routers.report import ONLY_SEEN
+from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339, rfc3339_micro, without_zeros
 from ganger.domain.kube.wording import so_many
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of, wait_parts
 from ganger.queries.report.rows import JobRow
-from ganger.queries.report.summary import percent, readable_wait, summary_of
+from ganger.queries.report.summary import percent, summary_of
 from ganger.queries.report.totals import GROUPINGS, GroupBy, Report
 from ganger.queries.times.moments import FORMS, is_moment, written_in_utc
 from ganger.queries.times.time_window import TimeWindow, until_now
@@ -123,8 +124,8 @@ def _figures(found: Report) -> Iterator[KeyFigure]:
         yield KeyFigure(percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited")
     if found.total.jobs:
         yield KeyFigure(f"{found.total.jobs:,}", "job created" if found.total.jobs == 1 else "jobs created")
-        yield KeyFigure(readable_wait(waits.median), "is the median wait")
-        yield KeyFigure(readable_wait(waits.p95), "is the p95 wait")
+        yield KeyFigure(duration_of_seconds(waits.median), "is the median wait")
+        yield KeyFigure(duration_of_seconds(waits.p95), "is the p95 wait")
 
 
 def _longest(jobs: Sequence[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
@@ -136,7 +137,7 @@ def _longest(jobs: Sequence[JobRow], logged: TimeWindow, links: Links) -> BarCha
             if job.started is not None:
                 stopped = next((each for each in job.preempted if each > job.started), job.ended)
                 periods.append(Period("runs", job.started, stopped))
-            note = f"{so_many(job.gpus, 'GPU')}, {readable_wait(wait / SECOND)}"
+            note = f"{so_many(job.gpus, 'GPU')}, {duration_of_seconds(wait / SECOND)}"
             rows.append(
                 BarRow(f"{job.namespace}/{job.name}", _while_waiting(job, logged, links), note, periods)
             )

@@ -9,7 +9,8 @@ from itertools import accumulate, count, groupby, pairwise
 from typing import Final, NamedTuple
 
 from ganger.api.pages.time_axis import Tick, percent_of, ticks
-from ganger.api.pages.words import length_of_time, short_time
+from ganger.api.pages.words import short_time
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.queries.past.timeline import round_step
 from ganger.queries.report.rows import Projection
@@ -78,7 +79,7 @@ def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[st
         waiting_scale=waiting_scale,
         columns=[(x, round(end - x, 2), text(column)) for column, (x, end) in enumerate(pairwise(places))],
         ticks=ticks(since, until),
-        step=length_of_time(step),
+        step=duration(step),
     )
 
 

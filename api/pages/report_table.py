@@ -7,7 +7,8 @@ from typing import Final, NamedTuple
 
 from ganger.api.errors import bad_value
 from ganger.api.pages.frame import PageFrame
-from ganger.queries.report.summary import readable_hours, readable_wait
+from ganger.domain.kube.ages import duration_of_seconds
+from ganger.queries.report.summary import readable_hours
 from ganger.queries.report.totals import GROUPINGS, GroupBy, Report, ReportGroup
 
 GROUPS: Final = 20
@@ -32,10 +33,10 @@ _COLUMNS: Final[Mapping[str, _Column]] = {
     "notStarted": _Column("not started", attrgetter("not_started")),
     "preemptions": _Column("preemptions", attrgetter("preemptions")),
     **{
-        each: _Column(f"{each} wait", attrgetter(f"wait_seconds.{each}"), readable_wait)
+        each: _Column(f"{each} wait", attrgetter(f"wait_seconds.{each}"), duration_of_seconds)
         for each in ("median", "p95", "max", "mean")
     },
-    **{each: _Column(f"in {each}", partial(_mean_of, each), readable_wait) for each in _PARTS},
+    **{each: _Column(f"in {each}", partial(_mean_of, each), duration_of_seconds) for each in _PARTS},
 }
 """By their value of `sort`."""
 
@@ -88,7 +89,9 @@ def _rows(
         parts, left = [], 0.0
         for part in _PARTS:
             if longest and (mean := _mean_of(part, group)):
-                parts.append((part, f"{part}: {readable_wait(mean)}", left, round(100 * mean / longest, 2)))
+                parts.append(
+                    (part, f"{part}: {duration_of_seconds(mean)}", left, round(100 * mean / longest, 2))
+                )
                 left = round(left + parts[-1][-1], 2)
         name, link = _name(group), ""
         if by == "job":
@@ -97,7 +100,7 @@ def _rows(
             link = page.changed({"namespace": name, "by": "job"})
         elif by == "size":
             name += " GPU" if name == "1" else " GPUs"
-        yield _Row(name, link, _cells(group, columns), readable_wait(group.wait_seconds.mean), parts)
+        yield _Row(name, link, _cells(group, columns), duration_of_seconds(group.wait_seconds.mean), parts)
 
 
 def _name(group: ReportGroup) -> str:
@@ -107,6 +110,6 @@ def _name(group: ReportGroup) -> str:
 def _cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[str]:
     """A group of older jobs has GPU-hours, but no waits."""
     return [
-        each.text(each.value(group)) if group.jobs or each.text is not readable_wait else "-"
+        each.text(each.value(group)) if group.jobs or each.text is not duration_of_seconds else "-"
         for each in columns.values()
     ]

@@ -13,6 +13,7 @@ from ganger.api.pages import words
 from ganger.api.pages.quota_bars import bar_of
 from ganger.api.pages.stages import stages_of, tone_of
 from ganger.domain.explaining.figures import title
+from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
 from ganger.queries.past.history import Entry
@@ -70,7 +71,7 @@ _environment.filters |= {
     "stages": stages_of,
     "subject": title,
     "time": words.time_element,
-    "length_of_time": words.length_of_time,
+    "duration": duration,
     "name": words.name_of,
     "unit": words.unit,
     "with_gpus": words.with_gpus,

@@ -1,4 +1,4 @@
-"""Times, lengths of time and resources, as the pages write them. Times are in UTC."""
+"""Times and resources, as the pages write them. Times are in UTC."""
 
 import re
 from datetime import UTC, datetime
@@ -7,14 +7,12 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import SECOND, without_zeros
+from ganger.domain.kube.times import without_zeros
 
 _TIME = re.compile(r'(?<![">])\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z')
 _GPU: Final = "nvidia.com/gpu"
 """Only this one is shortened, so that two resources of a cluster never look alike."""
 _GPUS = re.compile(rf"\b(\d+) {re.escape(_GPU)}(?![\w-]|\.\w)")
-
-_UNITS: Final = (("day", 86_400), ("hour", 3_600), ("minute", 60))
 
 
 def short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str:
@@ -37,15 +35,6 @@ def time_element(moment: str, *, seconds: bool = False, year: bool = False) -> M
 def with_times(text: str) -> Markup:
     """`text` with each of its RFC 3339 times as an element."""
     return Markup(_TIME.sub(lambda found: time_element(found[0], seconds=True), str(escape(text))))
-
-
-def length_of_time(microseconds: int) -> str:
-    """`9.8 days`, `23 minutes`: in the largest unit of which there are two, rounded down."""
-    seconds = max(microseconds, 0) // SECOND
-    name, size = next((each for each in _UNITS if seconds >= 2 * each[1]), ("second", 1))
-    whole, tenths = divmod(seconds * 10 // size, 10)
-    number = f"{whole}.{tenths}" if whole < 10 and tenths else str(whole)
-    return f"{number} {name}{'' if number == '1' else 's'}"
 
 
 def unit(resource: str) -> str:

@@ -5,7 +5,8 @@ from math import inf
 from typing import Final
 
 from ganger.cli.console import align
-from ganger.cli.text.plan_changes import change_lines, length, queues_of
+from ganger.cli.text.plan_changes import change_lines, queues_of
+from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
@@ -78,7 +79,8 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
             jobs = so_many(pods.stranded, "job")
             yield f"{where}, Pods of {jobs} that had started are left without a node, such as {pods.job}."
         else:
-            yield f"{where}, a Pod of {pods.job} waits {length(pods.max)} for a node after the job's start."
+            longest = duration_of_seconds(pods.max)
+            yield f"{where}, a Pod of {pods.job} waits {longest} for a node after the job's start."
 
 
 def _table(
@@ -126,7 +128,8 @@ def _figures(of: Run | Recorded | GroupWaits) -> dict[str, object]:
     """Where no job started, there is no wait to show."""
     waits, has_waits = of.wait_seconds, of.never_started < of.jobs
     lengths = (
-        length(each) if has_waits else "-" for each in (waits.mean, waits.p95, waits.max, waits.gpu_weighted)
+        duration_of_seconds(each) if has_waits else "-"
+        for each in (waits.mean, waits.p95, waits.max, waits.gpu_weighted)
     )
     return {"JOBS": of.jobs, **dict(zip(_WAITS, lengths, strict=True)), "NEVER STARTED": of.never_started}
 
@@ -166,7 +169,8 @@ def _outcome(run: Run) -> str:
         return "no job starts"
     waits = run.wait_seconds
     never = f", and {so_many(run.never_started, 'job')} never started" if run.never_started else ""
-    return f"jobs wait {length(waits.mean)} on average and {length(waits.max)} at most{never}"
+    mean, longest = duration_of_seconds(waits.mean), duration_of_seconds(waits.max)
+    return f"jobs wait {mean} on average and {longest} at most{never}"
 
 
 def _error(recorded: Recorded, run: Run, by: str | None) -> str:
@@ -175,7 +179,8 @@ def _error(recorded: Recorded, run: Run, by: str | None) -> str:
         return "With the same nodes and policy, a run has exactly the waits of the store."
     pairs = (("mean", was.mean, run.wait_seconds.mean), ("p95", was.p95, run.wait_seconds.p95))
     errors = (
-        f"{name} by {'+' if ran >= real else '-'}{length(abs(ran - real))}" for name, real, ran in pairs
+        f"{name} by {'+' if ran >= real else '-'}{duration_of_seconds(abs(ran - real))}"
+        for name, real, ran in pairs
     )
     never = f", never started by {more:+}" if more else ""
     rows = "rows" if by is None else "rows for all jobs"

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.planning.queues.sets import RECORDED
 from ganger.replay.planning.run import Run
@@ -34,14 +35,6 @@ def queues_of(name: str | None) -> str:
     return "no queues" if name is None else "the recorded queues" if name == RECORDED else name
 
 
-def length(seconds: float) -> str:
-    """In one unit, so that a column is easy to compare."""
-    amount, unit = (
-        (seconds / 3600, "h") if seconds >= 3600 else (seconds / 60, "m") if seconds >= 60 else (seconds, "s")
-    )
-    return f"{amount:.{1 if 0 < amount < 100 else 0}f}{unit}"
-
-
 def _differences(run: Run, others: Sequence[Run]) -> list[str]:
     def words(one: Run) -> tuple[str, ...]:
         return f"policy {one.policy}", queues_of(one.queues), so_many(one.nodes, "node")
@@ -56,8 +49,9 @@ def _change(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float
         jobs = so_many(abs(more), "fewer job" if more > 0 else "more job")
         return (more, 0), f"{name} ({jobs} {number_of(abs(more), 'starts', 'start')})"
     was, now = old.wait_seconds.mean, new.wait_seconds.mean
-    is_same = abs(now - was) < max(was * _SAME_SHARE, 1) or length(was) == length(now)
-    return (0, 0 if is_same else now - was), f"{name} ({length(was)} to {length(now)})"
+    before, after = duration_of_seconds(was), duration_of_seconds(now)
+    is_same = abs(now - was) < max(was * _SAME_SHARE, 1) or before == after
+    return (0, 0 if is_same else now - was), f"{name} ({before} to {after})"
 
 
 def _some(groups: list[str], verb: str, by: str) -> str:

@@ -9,7 +9,8 @@ from typing import Final
 from msgspec.structs import astuple
 
 from ganger.cli.console import align, one_line
-from ganger.queries.report.summary import percent, readable_hours, readable_wait, summary_of
+from ganger.domain.kube.ages import duration_of_seconds
+from ganger.queries.report.summary import percent, readable_hours, summary_of
 from ganger.queries.report.totals import GROUP_COLUMNS, JOB_COLUMNS, GroupBy, Report, ReportGroup
 
 _WIDTH: Final = 110
@@ -36,7 +37,7 @@ def report_lines(report: Report, by: GroupBy) -> Iterator[str]:
 def _group_row(group: ReportGroup) -> Sequence[str]:
     counts = map(str, (group.jobs, group.not_started, group.preemptions))
     parts = astuple(group.wait_hours)
-    lengths = (readable_wait(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
+    lengths = (duration_of_seconds(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
     shares = (percent(each, sum(parts)) for each in parts)
     return group.name, *counts, readable_hours(group.gpu_hours), *lengths, *shares
 
@@ -53,7 +54,7 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
         *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", job.gpus, job.created, state)),
         str(job.preemptions) if job.jobs else "-",
         readable_hours(job.gpu_hours),
-        *(readable_wait(each) if job.jobs else "-" for each in waits),
+        *(duration_of_seconds(each) if job.jobs else "-" for each in waits),
     )
 
 

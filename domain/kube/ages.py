@@ -1,4 +1,4 @@
-"""How long ago, as kubectl writes it: `45s`, `5m30s`, `3h20m`, `2d4h`."""
+"""Lengths of time for people, as kubectl writes an age: `45s`, `5m30s`, `3h20m`, `2d4h`."""
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 
@@ -27,6 +27,11 @@ def duration(microseconds: int) -> str:
         if seconds < limit:
             return f"{seconds // unit}{name}{_rest(seconds % unit, smaller)}"
     return f"{seconds // _YEAR}y"
+
+
+def duration_of_seconds(seconds: float) -> str:
+    """`duration` for a figure such as a mean wait, which is first rounded to whole seconds."""
+    return duration(round(seconds) * SECOND)
 
 
 def age(since: str | None, now: int) -> str:

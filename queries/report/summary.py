@@ -2,8 +2,7 @@
 
 from msgspec.structs import astuple
 
-from ganger.domain.kube.ages import duration
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of
 from ganger.queries.report.totals import GpuHours, Report, ReportGroup
 
@@ -30,11 +29,6 @@ def readable_hours(hours: float) -> str:
     return f"{hours:,.{0 if hours >= 100 or not hours else 1 if hours >= 10 else 2}f}"
 
 
-def readable_wait(seconds: float) -> str:
-    """As kubectl writes an age: `45s`, `3m10s`, `15h`."""
-    return duration(round(seconds) * SECOND)
-
-
 def percent(part: float, whole: float) -> str:
     """`72%`; `-` if `whole` is 0."""
     return f"{part / whole:.0%}" if whole else "-"
@@ -43,7 +37,7 @@ def percent(part: float, whole: float) -> str:
 def _waits(total: ReportGroup) -> list[str]:
     if not total.jobs:
         return ["No job was created in that time."]
-    mean, longest = map(readable_wait, (total.wait_seconds.mean, total.wait_seconds.max))
+    mean, longest = map(duration_of_seconds, (total.wait_seconds.mean, total.wait_seconds.max))
     created = f"{total.jobs:,} {number_of(total.jobs, 'job was', 'jobs were')} created"
     if total.not_started:
         created += (

@@ -59,10 +59,10 @@ def test_both_courses_as_json(api: Api, at: int) -> None:
 
 def test_each_change_is_a_link_to_its_effects(api: Api, at: int) -> None:
     pages = _tried(api, f"/ui{GANG}?at={at}")
-    assert "train starts after 30 seconds instead of after 2.5 hours." in pages["raisePriority"]
+    assert "train starts after 30s instead of after 150m." in pages["raisePriority"]
     assert "2 Pods preempted" in pages["raisePriority"]
     assert "2 Pods deleted" in pages["delete"]
-    for text in ("No other job loses. 1 other job gains.", "waits 3 hours less", "kind: Node"):
+    for text in ("No other job loses. 1 other job gains.", "waits 3h less", "kind: Node"):
         assert text in pages["addNodes"]
 
 

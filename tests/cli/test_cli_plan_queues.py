@@ -54,7 +54,7 @@ def test_each_run_has_its_groups_for_any_number_of_workers(ganger):
 
 def test_the_summary_says_who_gains(ganger):
     lines = ganger.out(*PLAN, "--queues", "none").splitlines()
-    assert "  With no queues, vision (30.0m to 0s) gains; no queue loses." in lines
+    assert "  With no queues, vision (30m to 0s) gains; no queue loses." in lines
 
 
 def test_a_goal_must_hold_for_each_group(ganger):

@@ -97,9 +97,9 @@ def test_the_list_of_nodes_says_why_a_node_refuses_pods(api: Api) -> None:
 
 def test_a_row_has_age_gpus_stage_and_cause(busy: Api) -> None:
     text = _page(busy, "/ui").text
-    assert re.search(r"old Pod in default 3 hours 4 scheduling .*it requests 4 GPUs", text)
-    assert "runs Pod in default 4 hours 8 1 of 1 running" in text
-    assert "21 GPUs requested and waiting 3 hours is the longest wait 1 job runs 8 of 8 GPUs in use" in text
+    assert re.search(r"old Pod in default 3h 4 scheduling .*it requests 4 GPUs", text)
+    assert "runs Pod in default 4h 8 1 of 1 running" in text
+    assert "21 GPUs requested and waiting 3h is the longest wait 1 job runs 8 of 8 GPUs in use" in text
 
 
 @pytest.mark.parametrize(

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.api.pages.bars import BarChart, BarRow, Period
-from ganger.api.pages.words import length_of_time, with_gpus, with_times
+from ganger.api.pages.words import with_gpus, with_times
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from support.objects.build import group, node, pod
@@ -79,7 +79,7 @@ def test_a_waiting_gang_has_its_numbers(waiting: Api) -> None:
     text = _text(waiting)
     for said in (
         "2 Pods · 2 cpu",
-        "5 hours waiting",
+        "5h waiting",
         "2 jobs use cpu",
         "1 job came later and started first",
     ):
@@ -90,23 +90,23 @@ def test_a_waiting_gang_has_its_numbers(waiting: Api) -> None:
 def test_the_whole_wait_is_drawn_at_each_of_its_moments_and_afterwards(waiting: Api) -> None:
     during = waiting.served.cluster.position
     _end(waiting, early="Succeeded", late="Succeeded")
-    whole = {"g": "waited for 5 hours", "early": "ran for 6 hours", "late": "ran for 3 hours"}
+    whole = {"g": "waited for 5h", "early": "ran for 6h", "late": "ran for 3h"}
     assert _bars(waiting, f"{GANG}?at={during}") == _bars(waiting) == whole
 
 
 def test_a_gang_that_was_deleted_while_it_waited_shows_which_jobs_had_the_nodes(waiting: Api) -> None:
     _delete_gang(waiting)
     _later(waiting, 9)
-    assert _bars(waiting) == {"g": "waited for 5 hours", "early": "runs", "late": "runs"}
+    assert _bars(waiting) == {"g": "waited for 5h", "early": "runs", "late": "runs"}
 
 
 def test_a_running_gang_says_how_long_it_waited(started: Api) -> None:
     text = _text(started)
     for said in (
         "Scheduled: 2 members running",
-        "5 hours waited",
+        "5h waited",
         "1 of these jobs came later",
-        "4 hours on 2 nodes so far",
+        "4h on 2 nodes so far",
     ):
         assert said in text
 
@@ -126,18 +126,10 @@ def test_only_a_gang_that_ended_well_is_a_success(
 ) -> None:
     _end(started, a=a, b=b)
     _later(started, 7)
-    assert "4 hours ran on 2 nodes" in _text(started)
+    assert "4h ran on 2 nodes" in _text(started)
     if deleted:
         _delete_gang(started)
     assert said in _text(started)
-
-
-@pytest.mark.parametrize(
-    ("seconds", "text"),
-    [(-1, "0 seconds"), (1, "1 second"), (119, "119 seconds"), (150, "2.5 minutes"), (848_665, "9.8 days")],
-)
-def test_length_of_time(seconds: int, text: str) -> None:
-    assert length_of_time(seconds * SECOND) == text
 
 
 def test_only_whole_gpus_of_one_maker_are_shortened() -> None:
