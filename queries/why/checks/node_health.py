@@ -7,7 +7,7 @@ from typing import Any, Final
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.taints import NOT_READY_TAINTS
+from ganger.domain.kube import node_readiness
 from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -22,13 +22,9 @@ _PROVIDES: Final = re.compile(r"driver|plugin|toolkit")
 
 
 def is_ready(case: Case, node: str) -> bool:
-    """The condition decides. A node without one is judged by its taints."""
     if case.state.observed is None:
         return True  # the simulated kubelet starts Pods on every node
-    for condition in _conditions(case, node):
-        if condition.get("type") == "Ready":
-            return bool(condition.get("status") == "True")
-    return not any(taint.key in NOT_READY_TAINTS for taint in case.state.nodes.facts(node).taints)
+    return node_readiness.is_ready(_conditions(case, node), case.state.nodes.facts(node).taints)
 
 
 def is_lost(case: Case, node: str) -> bool:
