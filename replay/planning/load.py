@@ -3,6 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from fractions import Fraction
+from itertools import compress
 from typing import Any
 
 import msgspec
@@ -19,6 +20,8 @@ from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import read_node, read_template
 from ganger.replay.simulating.traces import NAMESPACE, Trace
 from ganger.worker.clocks import START
+
+_NEVER_STARTED = "never started in the trace"
 
 
 class CannotPlan(GangerError):
@@ -151,6 +154,10 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     jobs: tuple[Job, ...]
     is_recorded: bool = False
     left_out: dict[str, int] = {}
+    left_out_without_gpus: dict[str, int] = {}
+    """How many of `left_out` are known to need no GPUs, by the same reasons. A goal doubts all others."""
+    end_us: int | None = None
+    """The end of the record. A job that had not started by then has waited at least so long."""
     limits: tuple[str, ...] = ()
     queues: tuple[QueueChange, ...] = ()
     """In the order of time. Without any, no job waits for admission."""
@@ -169,6 +176,11 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         """What each job requests."""
         of_pod = {number: gpu_devices_in(shape.requests) for number, shape in self.shapes().items()}
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
+
+    def have_gpus(self) -> Iterator[bool]:
+        """Whether each job requests any, if only in its later Pods."""
+        whole = tuple(replace(job, pods=(*job.pods, *job.later)) if job.later else job for job in self.jobs)
+        return map(bool, replace(self, jobs=whole).gpus())
 
     def sped_up(self, factor: int | Fraction) -> "Load":
         """Jobs arrive `factor` times as fast, and run as long as before."""
@@ -266,7 +278,10 @@ def load_of_trace(trace: Trace) -> Load:
         templates=tuple(templates),
         jobs=tuple(jobs),
         is_recorded=any(job.waited_us is not None for job in jobs),
-        left_out=+Counter({"never started in the trace": len(trace.jobs) - len(jobs)}),
+        left_out=+Counter({_NEVER_STARTED: len(trace.jobs) - len(jobs)}),
+        left_out_without_gpus=+Counter(
+            _NEVER_STARTED for job in trace.jobs if job.duration_s is None and job.needs_no_gpus
+        ),
     )
 
 
@@ -278,10 +293,12 @@ def without_misfits(load: Load) -> Load:
     jobs: dict[bool, list[Job]] = {True: [], False: []}
     for job in load.jobs:
         jobs[job.is_in_place or all(shapes[each.template] in fitting for each in job.pods)].append(job)
-    left_out = dict(load.left_out)
+    left_out, without_gpus = dict(load.left_out), dict(load.left_out_without_gpus)
     if misfits := jobs[False]:
-        left_out[f"fit no node, such as {misfits[0].name}"] = len(misfits)
+        with_gpus = list(compress(misfits, replace(load, jobs=tuple(misfits)).have_gpus()))
+        reason = f"fit no node, such as {(with_gpus or misfits)[0].name}"
+        left_out[reason], without_gpus[reason] = len(misfits), len(misfits) - len(with_gpus)
     if all(job.is_in_place for job in jobs[True]):
         reasons = "".join(f"; {count} {reason}" for reason, count in left_out.items())
         raise CannotPlan(f"no job to plan with was submitted in this time{reasons}")
-    return replace(load, jobs=tuple(jobs[True]), left_out=left_out)
+    return replace(load, jobs=tuple(jobs[True]), left_out=left_out, left_out_without_gpus=without_gpus)

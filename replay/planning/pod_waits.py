@@ -5,7 +5,7 @@ of a job in place whose node the run lacks, victims of preemption, later Pods, a
 A run *owes* a node to each of them that had one, in the real log or earlier in the run.
 """
 
-from collections.abc import Hashable
+from collections.abc import Container, Hashable
 
 import msgspec
 
@@ -31,7 +31,7 @@ class OwedNodes:
         self._since: dict[Hashable, tuple[int, int]] = {}
         """The number of the job, and the beginning of the wait."""
         self._started_us: dict[int, int] = {}
-        self._longest: tuple[int, int] | None = None
+        self._longest_us: dict[int, int] = {}
 
     def start(self, job: int, now: int) -> None:
         """The wait of the job with this number has ended."""
@@ -44,11 +44,13 @@ class OwedNodes:
         """The Pod has a node, or needs none any more. Up to the start of its job, its wait is the job's."""
         job, since = self._since.pop(key, (-1, now))
         if now > max(since, self._started_us.get(job, now)):
-            self._longest = max(self._longest or (0, job), (now - since, job))
+            self._longest_us[job] = max(self._longest_us.get(job, 0), now - since)
 
-    def waits(self, names: list[str]) -> PodWaits:
-        """At the end of the run. `names` are those of the jobs, by number."""
-        stranded = {job for job, _ in self._since.values()} & self._started_us.keys()
-        wait_us, job = self._longest or (0, None)
+    def waits(self, names: list[str], among: Container[int] | None = None) -> PodWaits:
+        """At the end of the run, of all jobs or those `among` these. `names` are by the number of a job."""
+        among = range(len(names)) if among is None else among
+        stranded = {job for job, _ in self._since.values() if job in among} & self._started_us.keys()
+        longest = ((wait_us, job) for job, wait_us in self._longest_us.items() if job in among)
+        wait_us, job = max(longest, default=(0, None))
         job = min(stranded, default=job)
         return PodWaits(len(stranded), round(wait_us / SECOND, 3), None if job is None else names[job])

@@ -187,7 +187,7 @@ class LoadReading:
         self._keep_nodes()
         for life in self._lives.values():
             self._note_job(life)
-        jobs, left_out = self._jobs(begin)
+        jobs, left_out, without_gpus = self._jobs(begin)
         manifests = self._cluster.manifests_at([position for _, position in self._nodes])
         return Load(
             begin_us=begin,
@@ -199,14 +199,16 @@ class LoadReading:
             jobs=tuple(sorted(jobs, key=lambda job: job.submitted_us)),
             is_recorded=True,
             left_out=left_out,
+            left_out_without_gpus=without_gpus,
+            end_us=self._state.at,
             limits=tuple(self._limits()),
             queues=self._queues.changes(begin),
             fair_sharing=self._queues.fair_sharing,
             delays=self._workloads.delays(),
         )
 
-    def _jobs(self, begin: int) -> tuple[list[Job], Counter[str]]:
-        """The jobs in the order of their first Pods, and how many are left out for each reason."""
+    def _jobs(self, begin: int) -> tuple[list[Job], Counter[str], Counter[str]]:
+        """The jobs in the order of their first Pods, those left out by reason, and those without GPUs."""
         rows = {row.id: row for row in (*self._tracker.take_closed()[0], *self._tracker.open_rows())}
         until = LATEST if self._until is None else self._until
         lives_of: dict[str | None, list[Life]] = {}
@@ -214,7 +216,7 @@ class LoadReading:
             lives_of.setdefault(life.job, []).append(life)
         queued = self._workloads.of_jobs(lives_of) if self._queues.has_queues else {}
         recorded = RecordedJobs(self.of_jobs, self._templates, begin, self._state.at)
-        jobs, left_out = [], Counter[str]()
+        jobs, unsure, without_gpus = [], Counter[str](), Counter[str]()
         for row in (rows[each] for each in dict.fromkeys([*lives_of, *rows]) if each in rows):
             lives = lives_of.get(row.id, [])
             is_over = row.bound is not None or (row.ended is not None and row.ended < begin)
@@ -222,6 +224,8 @@ class LoadReading:
                 continue
             roots = {each.groups[0][0].uid for each in lives if each.groups}
             is_complete = row.bound is not None or roots <= self._complete
+            may_have_gpus = any(each.pod.spec.extended or each.pod.spec.entries for each in lives)
+            left_out = unsure if row.gpus or may_have_gpus or not lives else without_gpus
             if orphans := sum(each.group is not None and not each.groups for each in lives):
                 left_out["are Pods of a group that does not exist"] += orphans
             elif any(each.template is None for each in lives):
@@ -237,7 +241,7 @@ class LoadReading:
                 left_out["never had all their Pods, or kept their gates"] += 1
             elif job.submitted_us <= until:
                 jobs.append(job)
-        return jobs, left_out
+        return jobs, unsure + without_gpus, without_gpus
 
     def _limits(self) -> list[str]:
         kinds = [kind for kind, some in self._state.read_objects.items() if some and "Queue." in kind]

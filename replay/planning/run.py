@@ -6,7 +6,7 @@ Pods when Kueue admits it, and loses them all when Kueue evicts it.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import heapify, heappop, heappush
 from typing import Any, Final
@@ -82,8 +82,12 @@ def run_load(
     policy: str,
     count: int,
     by: str = "queue",
+    on_end: Callable[[Mapping[int, int], OwedNodes], None] = lambda _waits, _owed: None,
 ) -> Run:
-    """`policy` and `count` only name the run. Its `groups` are `by` namespace, queue or size."""
+    """`policy` and `count` only name the run. Its `groups` are `by` namespace, queue or size.
+
+    `on_end` gets the microseconds that each job has waited until its start, by its index in `load.jobs`.
+    """
     load = load if config.gpu is not None else without_loose_gangs(load)
     running = _Running(load, nodes, config)
     arrivals = enumerate(zip(map(_as_it_comes, load.jobs), load.gpus(), strict=True))
@@ -94,6 +98,7 @@ def run_load(
         running.submit(job, number, gpus)
     gpu_use = running.gpu_use()
     running.advance(None)
+    on_end({number: wait for number, (wait, _) in running.waits.items()}, running.owed)
     jobs = sum(not job.is_in_place for job in load.jobs)
     return Run(
         policy=policy,

@@ -128,7 +128,7 @@ def _job(name: str, row: Row, latest: Seconds) -> Job:
     duration_s = None if start is None else _duration(row, start, latest)
     # Slurm 22.05 gives a job that was cancelled in the queue a Start, but no time and no resources.
     if start is None or duration_s is None or not (duration_s or "alloctres" in row.fields):
-        return Job(name, came or start or 0, None, 1, 1, {}, (), None)
+        return Job(name, came or start or 0, None, 1, 1, _asked_in_vain(row), (), None)
     if came is None:
         raise row.wrong("submit", "must be known for a job that has started")
     (count, requests), *others = _pod_sets(row)
@@ -151,6 +151,12 @@ def _job(name: str, row: Row, latest: Seconds) -> Job:
         wait_s=max(start - came, 0),
         other_pods=tuple(others),
     )
+
+
+def _asked_in_vain(row: Row) -> Mapping[str, str]:
+    """Of a job that never started, only this matters: one CPU if it surely needs no GPUs, else nothing."""
+    asked = row.fields.get("reqtres", "")
+    return {"cpu": "1"} if "cpu=" in asked and "gres/" not in asked else {}
 
 
 def _duration(row: Row, start: Seconds, latest: Seconds) -> Seconds:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from math import ceil
 from typing import Any
 
+from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.replay.simulating.trace_tables import Seconds
 
@@ -42,6 +43,11 @@ class Job:
     @property
     def is_gang(self) -> bool:
         return self.pods > 1
+
+    @property
+    def needs_no_gpus(self) -> bool:
+        """False also if its requests are not known."""
+        return all(requests and not any(map(is_accelerator, requests)) for _, requests in self.pod_sets)
 
     @property
     def pod_sets(self) -> tuple[tuple[int, Mapping[str, str]], ...]:
