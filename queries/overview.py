@@ -9,6 +9,7 @@ from ganger.domain.explaining.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
+from ganger.domain.gpus.cards import as_number, rounded_up
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import plural
@@ -22,7 +23,7 @@ from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times.moments import Moment
-from ganger.queries.waiting.job_demand import gpus_of, waits_since
+from ganger.queries.waiting.job_demand import demand_of, waits_since
 from ganger.queries.why.answer.waiting_advice import with_never
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.started import counts_of, has_started, plainly_runs
@@ -92,9 +93,11 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
         about, uid = Ref.of(case.record.subject), case.record.uid
     else:
         about, uid = case.ref, case.job.parts[0].uid
-    since = waits_since(case, findings[0])
+    since, demand = waits_since(case, findings[0]), demand_of(case)
     return UnstartedJob(
-        gpus=gpus_of(case),
+        gpus=rounded_up(demand.gpus),
+        exact_gpus=as_number(demand.gpus),
+        unknown_shares=demand.unknown or UNSET,
         waiting_since=rfc3339_micro(since) if since else None,
         job=counts_of(case),
         started=has_started(case, findings),

@@ -20,7 +20,11 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     object: ObjectRef
     """The object to ask `why` about for the whole answer."""
     gpus: int | None = None
-    """How many GPUs the job requests, including its missing Pods. An older server gives no number."""
+    """`exactGpus`, rounded up. An older server gives no number."""
+    exact_gpus: int | float | None = None
+    """How many cards the job requests, including its missing Pods. A MIG slice is a part of a card."""
+    unknown_shares: tuple[str, ...] | UnsetType = UNSET
+    """The resources of the job whose share of a card is a guess. Left out if there is none."""
     waiting_since: str | None = None
     """When the job began to wait, in RFC 3339. None if its objects do not show that."""
 
@@ -28,6 +32,11 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     def code(self) -> str:
         """The code of its headline."""
         return self.findings[0].code
+
+    @property
+    def cards(self) -> float | None:
+        """The most exact number of its GPUs that the server gave."""
+        return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
 class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -62,6 +71,14 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
         if not self.has_read_pods:
             return f"Cannot tell whether a job{where} waits: no Pod was read."
         return f"No job{where} {'waits to start' if self.is_whole else 'is known to wait'}."
+
+    @property
+    def guessed(self) -> str:
+        """A sentence about the `unknown_shares` of all jobs; empty without any."""
+        if not (names := sorted({name for each in self.items for name in each.unknown_shares or ()})):
+            return ""
+        which = f"{', '.join(names)} {number_of(len(names), 'is', 'are')}"
+        return f"ganger cannot tell what share of a card {which}, so some numbers of GPUs are guesses."
 
     @property
     def verb(self) -> str:

@@ -20,6 +20,7 @@ from prometheus_client.registry import Collector
 
 from ganger.api.monitoring.gpu_metrics import GpuMetrics, GpuUsage, IsNamed
 from ganger.domain.errors import GangerError
+from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.times import SECOND
 from ganger.worker.cluster import Cluster
 
@@ -131,7 +132,7 @@ class _OfJobs(Collector):
             checked.add_metric([name], found.at / SECOND)
             for labels, same in sorted(self._by_labels(name, found).items()):
                 jobs.add_metric(labels, len(same))
-                gpus.add_metric(labels, sum(job.gpus for job in same))
+                gpus.add_metric(labels, as_number(sum(job.gpus for job in same)))
                 wait.add_metric(labels, max(now - min(job.since for job in same), 0) // SECOND)
         yield from (jobs, gpus, wait, checked)
 

@@ -13,13 +13,14 @@ from ganger.api.routers.overview import seen_overview
 from ganger.domain.explaining.waiting.contention import started
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
+from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration
-from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import gpu_figure, gpu_noun, number_of
 from ganger.queries.overview_items import UnstartedJob
 from ganger.queries.times.moments import Moment
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_gpus import gpus_of_pods
 from ganger.queries.why.checks.started import counts_of
 from ganger.worker.cluster import Cluster
 
@@ -42,8 +43,12 @@ class _Row(NamedTuple):
 
     job: JobCounts
     age: int | None
-    gpus: int
+    gpus: float
     cause: ShownFinding | None = None
+
+    @property
+    def gpu_figure(self) -> str:
+        return gpu_figure(self.gpus)
 
     @property
     def first_fact(self) -> str:
@@ -58,7 +63,7 @@ class _Row(NamedTuple):
         return text
 
 
-ORDERS: Final[Mapping[str, Callable[[_Row], tuple[int | str, ...]]]] = {
+ORDERS: Final[Mapping[str, Callable[[_Row], tuple[float | str, ...]]]] = {
     "job": lambda row: (row.job.namespace, row.job.name),
     "age": lambda row: (row.age is None, -(row.age or 0)),
     "gpus": lambda row: (-row.gpus,),
@@ -89,7 +94,7 @@ def job_list(
     if ages := [row.age for row in waiting if row.age is not None]:
         figures.insert(0, KeyFigure(duration(max(ages)), "is the longest wait"))
     if gpus := sum(row.gpus for row in waiting):
-        figures.insert(0, KeyFigure(str(gpus), f"{number_of(gpus, 'GPU', 'GPUs')} requested and waiting"))
+        figures.insert(0, KeyFigure(gpu_figure(gpus), f"{gpu_noun(gpus)} requested and waiting"))
     return {
         "total": len(waiting),
         "verb": jobs.verb,
@@ -97,6 +102,7 @@ def job_list(
         "if_empty": jobs.if_empty,
         "not_looked_at": jobs.not_looked_at,
         "lacks": jobs.lacks,
+        "guessed": jobs.guessed,
         "is_whole": jobs.is_whole,
         "figures": figures,
         "causes": list(Counter(each.code for each in jobs.items).items()),
@@ -111,10 +117,10 @@ def job_list(
 
 def _waiting(job: UnstartedJob, now: int) -> _Row:
     age = None if job.waiting_since is None else now - parse_rfc3339(job.waiting_since)
-    return _Row(job.job, age, job.gpus or 0, job.findings[0])
+    return _Row(job.job, age, job.cards or 0, job.findings[0])
 
 
 def _running(case: Case) -> _Row:
     pods = case.job.bound
-    gpus = gpu_devices_in(each for pod in pods for each in pod.spec.shape.requests)
+    gpus = as_number(gpus_of_pods(case, pods))
     return _Row(counts_of(case), case.now - min(map(started, pods)), gpus)

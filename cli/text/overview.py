@@ -8,7 +8,7 @@ from ganger.cli.console import GAP
 from ganger.cli.text.lines import LABEL, TextLines, shortened
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import gpu_figure, so_many
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 
 _WIDTH: Final = 120
@@ -33,6 +33,9 @@ def render_overview(jobs: UnstartedJobs) -> Text:
             row.append(shortened(cause.text if len(cause.text) <= left else cause.details, left))
         page.gap()
         page.columns([[(head, LABEL) for head in (*heads, "CAUSE")], *rows], align="<>><<", indent=0)
+    if jobs.guessed:
+        page.gap()
+        page.line(jobs.guessed)
     return page.text()
 
 
@@ -43,4 +46,4 @@ def _row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
     if len(name) > _LONGEST_NAME:
         name = f"{name[: _LONGEST_NAME // 2 - 1]}…{name[-_LONGEST_NAME // 2 :]}"
     age = "-" if since is None else duration(max(parse_rfc3339(jobs.at.time) - parse_rfc3339(since), 0))
-    return [name, age, "-" if each.gpus is None else str(each.gpus), each.findings[0].stage]
+    return [name, age, "-" if each.cards is None else gpu_figure(each.cards), each.findings[0].stage]

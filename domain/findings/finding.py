@@ -78,9 +78,16 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     pods: int
     """How many of its Pods on nodes are stopped."""
     gpus: int
-    """How many GPUs these Pods request together."""
+    """`exactGpus`, rounded up."""
+    exact_gpus: int | float | None = None
+    """How many cards these Pods have together. An older server gives no number."""
     run_seconds: int
     """How long these Pods have run, in seconds, added up."""
+
+    @property
+    def cards(self) -> float:
+        """The most exact number of its GPUs that the server gave."""
+        return self.gpus if self.exact_gpus is None else self.exact_gpus
 
 
 WAIT_FOR_RETRY: Final = "waitForRetry"

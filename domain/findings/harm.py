@@ -2,6 +2,7 @@
 Pods. In each of the three, tested ones come first, and then the least harmful."""
 
 import enum
+from math import fsum
 from typing import Final
 
 from ganger.domain.findings.edits import RecreateObjects
@@ -59,7 +60,7 @@ def least_harm_first(remedy: Remedy) -> tuple[int, ...]:
         stops,
         stops or harm >= Harm.OTHER_PLACE or remedy.kind == USE_POLICY,
         not remedy.proved,
-        sum(each.gpus for each in remedy.loses),
+        round(1000 * fsum(each.cards for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),
         sum(each.run_seconds for each in remedy.loses),
         harm,

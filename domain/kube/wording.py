@@ -33,6 +33,16 @@ def so_many(count: int, what: str) -> str:
     return f"{count} {number_of(count, what, plural(what))}"
 
 
+def gpu_figure(cards: float) -> str:
+    """`8`, `0.14`. A very small part has more decimals, so that it is not 0."""
+    return f"{cards:.{6 if 0 < cards < 0.005 else 2}f}".rstrip("0").rstrip(".")
+
+
+def gpu_noun(cards: float) -> str:
+    """The word that follows `gpu_figure`."""
+    return "GPU" if gpu_figure(cards) == "1" else "GPUs"
+
+
 def of_its(count: int, total: int) -> str:
     """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
     if count < total:

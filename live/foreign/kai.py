@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from ganger.domain.gpus.fractions import FRACTION, MEMORY
 from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.objects import Rack
 from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
@@ -66,7 +67,7 @@ class Kai(Adapter):
     kinds = frozenset({("scheduling.run.ai", "PodGroup")})
     schedulers = frozenset({_SCHEDULER})
     has_queues = True
-    requests_in = ("gpu-fraction", "gpu-memory")
+    requests_in = (FRACTION, MEMORY)
     topology_aliases = "Topology"
 
     def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:

@@ -12,6 +12,7 @@ import msgspec
 
 from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.gpus import fractions
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.state.stored_manifests import (
@@ -35,8 +36,6 @@ KAI_MINIMUM: Final = "kai.scheduler/batch-min-member"
 COUNTED_ANNOTATIONS: Final = frozenset(
     {
         "ganger.dev/run-seconds",
-        "gpu-fraction",
-        "gpu-memory",
         "kueue.x-k8s.io/pod-group-name",
         "kueue.x-k8s.io/pod-group-total-count",
         "kueue.x-k8s.io/workload",
@@ -50,6 +49,7 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         ENTRY_ANNOTATION,
         *EVICTION_ANNOTATIONS,
         EXTENDED_RESOURCE_ANNOTATION,
+        *fractions.ANNOTATIONS,
         INFER_GANG,
         KAI_MINIMUM,
         KAI_PREFERRED,
@@ -60,8 +60,8 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         SELECTED_NODE,
     }
 )
-"""The annotations that name the group of a Pod, its size or its topology, or say how a claim is bound, or
-for whom a gang was evicted."""
+"""The annotations that name the group of a Pod, its size, its topology or its part of a GPU, or say how a
+claim is bound, or for whom a gang was evicted."""
 
 # Kubernetes does not limit these in an Event of `v1`.
 _LONGEST_EVENT_TEXT: Final = 4096

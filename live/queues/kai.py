@@ -8,6 +8,8 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.gpus.cards import CARD
+from ganger.domain.gpus.fractions import GpuFraction, fraction_in
 from ganger.domain.kube.durations import nanoseconds_in
 from ganger.domain.kube.quantities import milli
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
@@ -32,7 +34,6 @@ NO_PAST_USE: Final = "KAI has its default configuration, without time-based fair
 
 _UNLIMITED: Final = -1
 _MIG: Final = re.compile(r"nvidia\.com/mig-([0-9]+)g\.[0-9]+gb")
-_FRACTION: Final = re.compile(r"0?\.[0-9]{1,9}")
 
 
 class _KaiBounds(Kept):
@@ -74,7 +75,8 @@ class KaiQueueReader(GangQueueReader):
             _bounded("limit", {name: each.limit for name, each in bounds.items()}),
             _bounded("quota", {name: each.quota for name, each in bounds.items()}),
             reported=_counted(
-                amounts_of(allocated), _gpus({name: milli(each) for name, each in allocated.items()})
+                amounts_of(allocated),
+                _quota_of_devices({name: milli(each) for name, each in allocated.items()}),
             ),
             pool=_pool(manifest),
             weights={name: _weight(name, each.over_quota_weight) for name, each in bounds.items()},
@@ -109,11 +111,15 @@ class KaiQueueReader(GangQueueReader):
     ) -> tuple[dict[str, ByResource], bool]:
         plain, _ = super().requests(state, pods, manifests_at)
         claimed = {pod.key: _claimed_gpus(state, pod) for pod in pods if pod.spec.entries}
-        gpus = {key: (_gpus(each) + (claimed.get(key) or 0)) * UNITS[GPU] for key, each in plain.items()}
+        gpus = {
+            key: (_quota_of_devices(each) + (claimed.get(key) or 0)) * UNITS[GPU]
+            for key, each in plain.items()
+        }
         others = {pod.key: pod.manifest for pod in pods if not gpus[pod.key]}
         manifests = manifests_at(list(others.values())) if others else {}
-        gpus |= {key: gpu_fraction(manifests[at]) for key, at in others.items()}
-        by_memory = any("gpu-memory" in (m["metadata"].get("annotations") or ()) for m in manifests.values())
+        parts = {key: fraction_in(manifests[at]["metadata"].get("annotations")) for key, at in others.items()}
+        gpus |= {key: _quota_of_fraction(each) for key, each in parts.items()}
+        by_memory = any(each.memory_mib for each in parts.values() if each)
         return {key: _counted(plain[key], gpus[key]) for key in plain}, by_memory or None in claimed.values()
 
 
@@ -128,7 +134,7 @@ def _claimed_gpus(state: State, pod: Pod) -> int | None:
 
 def counted(amounts: ByResource) -> dict[str, int]:
     """Requests, or what a node has, as a Queue counts them."""
-    return _counted(amounts, _gpus(amounts) * UNITS[GPU])
+    return _counted(amounts, _quota_of_devices(amounts) * UNITS[GPU])
 
 
 def in_spec(resource: str, amount: int) -> float:
@@ -137,14 +143,18 @@ def in_spec(resource: str, amount: int) -> float:
     return amount / unit if resource == GPU and amount % unit else -(-amount // unit)
 
 
-def gpu_fraction(pod: Mapping[str, Any]) -> int:
-    """The thousandths of a GPU that the manifest of a Pod asks for in its annotation; 0 if none."""
-    text = (pod["metadata"].get("annotations") or {}).get("gpu-fraction", "")
-    return int(Decimal(text) * UNITS[GPU]) if _FRACTION.fullmatch(text) else 0
+def _quota_of_fraction(fraction: GpuFraction | None) -> int:
+    """KAI rounds the part of each device to hundredths. Source: KAI, getExtendedResourceGpus."""
+    if fraction is None:
+        return 0
+    return (fraction.part * 100 + CARD // 2) // CARD * fraction.devices * UNITS[GPU] // 100
 
 
-def _gpus(amounts: ByResource) -> int:
-    """A MIG device counts as its number of slices: `mig-3g.40gb` as 3."""
+def _quota_of_devices(amounts: ByResource) -> int:
+    """KAI's Queues do not count cards: a MIG device is its number of slices, so `mig-3g.40gb` is 3.
+
+    Source: KAI, GetGpusQuota.
+    """
     slices = (int(found[1]) * amount for name, amount in amounts.items() if (found := _MIG.fullmatch(name)))
     return sum(amounts.get(name, 0) for name in GPUS) + sum(slices)
 

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.gpus.cards import Gpus
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import CLUSTER, Advised, subjects
 from ganger.domain.log.upcasters import CURRENT
@@ -25,7 +26,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.events import KUBE_EVENT
 from ganger.live.read_kinds.pod_status import POD_STATUS
 from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.waiting.job_demand import gpus_of, waits_since
+from ganger.queries.waiting.job_demand import demand_of, waits_since
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.outlook import outlook_of
 from ganger.queries.why.checks.started import has_started, plainly_runs
@@ -48,7 +49,7 @@ class JobWithCause(NamedTuple):
     ref: Ref
     code: str
     outlook: Outlook
-    gpus: int
+    gpus: Gpus
     since: int
 
 
@@ -149,7 +150,7 @@ def _cause_of(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWit
     since = waits_since(case, findings[0]) or case.now
     if before is not None:
         since = min(since, before.since)
-    return JobWithCause(case.ref, findings[0].code, outlook_of(case, findings), gpus_of(case), since)
+    return JobWithCause(case.ref, findings[0].code, outlook_of(case, findings), demand_of(case).gpus, since)
 
 
 def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:

@@ -1,46 +1,55 @@
 """How many GPUs a job that has not started asks for, and since when it waits."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any
+from typing import NamedTuple
 
 from ganger.domain.explaining.waiting.contention import waiting_since
 from ganger.domain.findings.finding import Finding
-from ganger.domain.kube.gpu_names import gpu_devices_in
-from ganger.domain.kube.resources import amounts_of, effective_requests
+from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.counts import total_of
+from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_gpus import Counted, counts_in, of_pods, of_template
 from ganger.queries.why.checks.started import failing_containers, runs, runs_on_lost_node
 from ganger.queries.why.trial.admitted_gangs import why_not_planned
 
 
-def gpus_of(case: Case) -> int:
-    """Those of the Pods that it has and lacks. A Pod whose requests are not known counts with none."""
+class Demand(NamedTuple):
+    """`unknown` names the resources whose share of a card is a guess."""
+
+    gpus: Gpus
+    unknown: tuple[str, ...]
+
+
+def demand_of(case: Case) -> Demand:
+    """That of the Pods that it has and lacks. A Pod whose requests are not known counts with no GPUs."""
     job = case.job
-    pods = list(filter(is_active, job.pods))
-    if job.wanted is None and not job.pods:
-        return sum(_said_by_groups(case))
-    missing = (each.role.number * _gpus(each.spec) for each in creation_of(case.state, job).pods)
-    return gpu_devices_in(each for pod in pods for each in pod.spec.shape.requests) + sum(missing)
+    counted = list(_said_by_groups(case) if job.wanted is None and not job.pods else _wanted(case))
+    return Demand(total_of(counted), tuple(sorted({name for _, each in counted for name in each.unknown})))
 
 
-def _said_by_groups(case: Case) -> Iterator[int]:
+def _wanted(case: Case) -> Iterator[Counted]:
+    """With the missing Pods that it could start without."""
+    yield from of_pods(case, list(filter(is_active, case.job.pods)))
+    for each in creation_of(case.state, case.job._replace(needed=None)).pods:
+        yield of_template(case, each.role.number, {**(each.role.template or {}), "spec": each.spec})
+
+
+def _said_by_groups(case: Case) -> Iterator[Counted]:
     """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
     for group in case.job.groups:
         spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
         if not spec.get("podSets"):
-            yield gpu_devices_in(amounts_of(spec.get("requests") or {}).items())
+            yield 1, counts_in(case.state).of_amounts(amounts_of(spec.get("requests") or {}))
         elif not why_not_planned(case.cluster, case.state, group):
             for pods in spec["podSets"]:
-                yield pods["number"] * _gpus(as_created(case.state, group.namespace, pods)["spec"])
-
-
-def _gpus(spec: Mapping[str, Any]) -> int:
-    return gpu_devices_in(effective_requests(spec).items())
+                yield of_template(case, pods["number"], as_created(case.state, group.namespace, pods))
 
 
 def waits_since(case: Case, headline: Finding) -> int | None:

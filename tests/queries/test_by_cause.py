@@ -2,6 +2,7 @@
 
 import pytest
 
+from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
@@ -95,7 +96,7 @@ def _in_waves():
 def test_what_is_known_of_a_job(objects, code, outlook, gpus, tmp_path):
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         (job,) = JobsByCause(cluster).current()
-    assert (job.code, job.outlook, job.gpus) == (code, outlook, gpus)
+    assert (job.code, job.outlook, job.gpus) == (code, outlook, gpus * CARD)
 
 
 @pytest.mark.parametrize("name", ["kueue/not-admitted-quota", "volcano/gang-lacks-gpus"])

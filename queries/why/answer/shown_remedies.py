@@ -8,7 +8,7 @@ from ganger.domain.findings.harm import Harm, harm_of
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import gpu_figure, gpu_noun, so_many
 from ganger.queries.why.answer.explanation import HelpfulChange
 
 
@@ -40,11 +40,11 @@ def _in_few_words(remedy: Remedy, audience: Audience) -> str:
     """`stops 2 Pods with 12 GPUs after 3h; may help Job eval`. Of hidden jobs, only lost Pods are counted."""
     words = []
     if loses := remedy.loses:
-        pods, gpus = sum(each.pods for each in loses), sum(each.gpus for each in loses)
+        pods, gpus = sum(each.pods for each in loses), sum(each.cards for each in loses)
         words.append(f"stops {so_many(pods, 'Pod')}")
         if all(audience.sees(each.subject) for each in loses):
             seconds = sum(each.run_seconds for each in loses) // pods
-            words[0] += f" with {so_many(gpus, 'GPU')}" if gpus else ""
+            words[0] += f" with {gpu_figure(gpus)} {gpu_noun(gpus)}" if gpus else ""
             words[0] += f" after {duration(seconds * SECOND)}" if seconds >= 60 else ""
     if gains := list(filter(audience.sees, remedy.gains)):
         whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.text((Ref.of(gains[0]),))

@@ -5,11 +5,13 @@ a Pod that is bound, and of which no fault is known, is only under way.
 """
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
+from ganger.domain.jobs import life
+from ganger.domain.jobs.minimum import fewest_pods, pods_lacking
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
 from ganger.live.jobs.reader import Progress
@@ -91,26 +93,26 @@ def is_sidecar_of(case: Case, pod: Pod, container: ContainerReport) -> bool:
 
 
 def enough_run(case: Case) -> bool:
-    """A terminating Pod does not stand in for its replacement."""
-    is_replaced = bool(case.job.parts) and case.job.needed is not None
-    return _has_enough(case, lambda pod: runs(case, pod) and not (is_replaced and pod.deletion is not None))
+    return case.once(stage_of_pods) is life.Stage.RUNNING
 
 
 def enough_are_bound(case: Case) -> bool:
-    return _has_enough(case, lambda pod: True)
+    return case.once(stage_of_pods) >= life.Stage.STARTING
 
 
-def _has_enough(case: Case, counts: Callable[[Pod], bool]) -> bool:
-    """Whether the job needs no more than those of its bound Pods that count."""
+def stage_of_pods(case: Case) -> life.Stage:
+    """How far the Pods that it needs have come. A terminating Pod does not stand in for its replacement."""
     job = case.job
-    good = {pod.key for pod in job.bound if counts(pod)}
+    is_replaced = bool(job.parts) and job.needed is not None
+    bound = job.bound
+    running = [pod for pod in bound if runs(case, pod) and not (is_replaced and pod.deletion is not None)]
     if job.needed is not None:
-        return len(good) >= job.needed
-    if _has_only_members(case):
-        has_minimum = all(_has_minimum(case, group, good) for group in job.groups)
-        if not has_minimum or _is_gang(case):
-            return has_minimum
-    return not job.pending and 0 < len(good) == len(job.bound)
+        return life.stage_of(job.needed, len(bound), len(running)) if job.needed else life.Stage.RUNNING
+    of_all = life.stage_of(len(job.pending) + len(bound), len(bound), len(running))
+    if not _has_only_members(case):
+        return of_all
+    of_gangs = min(_stage_of_gang(case, group, bound, running) for group in job.groups)
+    return of_gangs if _is_gang(case) else min(of_gangs, of_all)
 
 
 def _has_only_members(case: Case) -> bool:
@@ -124,13 +126,13 @@ def _is_gang(case: Case) -> bool:
     return job.needed is None and has_minimums and _has_only_members(case)
 
 
-def _has_minimum(case: Case, group: Group, good: set[str]) -> bool:
+def _stage_of_gang(case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]) -> life.Stage:
     """Members that have succeeded count."""
-    children = case.state.forest.tree(group).children
-    if children:
-        return sum(_has_minimum(case, child.group, good) for child in children) >= group.min_count
-    members = (pod for pod in case.job.pods if pod.group == group.key)
-    return sum(pod.phase == "Succeeded" or pod.key in good for pod in members) >= max(group.min_count, 1)
+    tree = case.state.forest.tree(group)
+    needs = fewest_pods(tree)
+    done = [pod for pod in case.job.pods if pod.phase == "Succeeded"]
+    sizes = (Counter(pod.group for pod in (*pods, *done)) for pods in (bound, running))
+    return life.stage_of(needs, *(needs - pods_lacking(tree, each.__getitem__) for each in sizes))
 
 
 def plainly_runs(case: Case) -> bool:

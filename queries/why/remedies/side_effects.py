@@ -8,19 +8,18 @@ from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.protected_pods import SERVICES, ProtectedPods
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Loss, Remedy
+from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
-from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, tolerated
-from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.owners import owner_of
 from ganger.live.jobs.viewing import view_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.job_gpus import loss_of
 from ganger.queries.why.checks.awaited.examined import standstills_among
 from ganger.queries.why.remedies.preemptors import has_preempted_it
 from ganger.queries.why.trial.overdue_pods import is_overdue
@@ -69,7 +68,7 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         if pod.key not in members
     )
     gains = {job.subject for job in waiting if job != own and job not in by_job} - set(remedy.subjects)
-    loses = (_loss(job, pods, case.now) for job, pods in sorted(by_job.items()))
+    loses = (loss_of(case, job.subject, pods) for job, pods in sorted(by_job.items()))
     return replace(remedy, loses=tuple(loses), gains=tuple(sorted(gains)))
 
 
@@ -106,16 +105,6 @@ def _ended(case: Case, remedy: Remedy) -> list[Pod]:
             keys += (pod.key for pod in view_of(state, case.manifests_at, job).pods)
     pods = (state.pods[key] for key in dict.fromkeys(keys) if key in state.pods)
     return [pod for pod in pods if pod.node is not None and not pod.terminal]
-
-
-def _loss(job: Ref, pods: Sequence[Pod], now: int) -> Loss:
-    requests = (each for pod in pods for each in pod.spec.shape.requests)
-    return Loss(
-        subject=job.subject,
-        pods=len(pods),
-        gpus=gpu_devices_in(requests),
-        run_seconds=sum(max(now - pod.started_us, 0) for pod in pods if pod.started_us is not None) // SECOND,
-    )
 
 
 def _rooms(case: Case, remedy: Remedy, stopped: Sequence[Pod]) -> list[tuple[NodeFacts, Mapping[str, int]]]:

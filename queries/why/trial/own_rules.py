@@ -6,6 +6,8 @@ from typing import Any, Final
 
 from msgspec import Raw
 
+from ganger.domain.gpus.cards import CARD, Gpus
+from ganger.domain.gpus.fractions import GROUP_LABEL, fraction_in
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
@@ -16,15 +18,13 @@ from ganger.live.foreign.hyper_nodes import hyper_node_domains
 from ganger.live.foreign.kai import Kai
 from ganger.live.foreign.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
 from ganger.live.queues.gang_queues import pending_in
-from ganger.live.queues.kai import GPUS, gpu_fraction
+from ganger.live.queues.kai import GPUS
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.gang_queues import HYPER_NODE, KAI_POD_GROUP, KAI_TOPOLOGY, VOLCANO_POD_GROUP
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.trial.trial import Trial
 
 NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
-_SHARED_GPU: Final = "runai-gpu-group"
-"""The label by which KAI names the GPU that a Pod shares."""
 
 
 def resolve_aliases(trial: Trial, group: Group) -> bool:
@@ -112,8 +112,8 @@ def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     for other, its, _ in _sharing(
         trial, [each for each in state.pods.values() if each.node and not each.terminal]
     ):
-        taken[other.node, dict(other.labels).get(_SHARED_GPU, other.key)] += gpu_fraction(its)
-    if any(each + gpu_fraction(manifest) <= 1000 for each in taken.values()):
+        taken[other.node, dict(other.labels).get(GROUP_LABEL, other.key)] += _part(its)
+    if any(each + _part(manifest) <= CARD for each in taken.values()):
         return ""
     first, *others = manifest["spec"]["containers"]
     resources = first.get("resources", {})
@@ -122,6 +122,12 @@ def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     trial.assume([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical(body)))])
     share = f"{annotation}: {manifest['metadata']['annotations'][annotation]}"
     return f"{pod.name} asks for a part of a GPU ({share}). {NO_SHARED_GPU}"
+
+
+def _part(pod: Mapping[str, Any]) -> Gpus:
+    """What the manifest of a Pod asks for of each device; 0 if it asks for memory."""
+    fraction = fraction_in(pod["metadata"].get("annotations"))
+    return fraction.part if fraction else 0
 
 
 def _sharing(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[str, Any], str]]:

@@ -14,10 +14,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
-from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.gpu_names import gpu_devices_in
-from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.owners import TEMPLATE_HASH
@@ -25,6 +23,7 @@ from ganger.live.jobs.reader import JobPart, RollingUpdate
 from ganger.live.jobs.readers.apps import revision_of
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_gpus import loss_of
 from ganger.queries.why.case.scheduling_unit import Standing
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import metadata_of
@@ -147,10 +146,7 @@ def _remedies(stalled: _Stalled, step: int) -> list[Remedy]:
 
 def _stopping(stalled: _Stalled, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     """`remedy`, which stops `pods` before their replacements run."""
-    run_us = sum(max(stalled.case.now - pod.started_us, 0) for pod in pods if pod.started_us)
-    gpus = gpu_devices_in(each for pod in pods for each in pod.spec.shape.requests)
-    loss = Loss(subject=remedy.subjects[0], pods=len(pods), gpus=gpus, run_seconds=run_us // SECOND)
-    return replace(remedy, loses=(loss,))
+    return replace(remedy, loses=(loss_of(stalled.case, remedy.subjects[0], pods),))
 
 
 def _each_makes_room(stalled: _Stalled) -> bool:

@@ -1,0 +1,64 @@
+"""The GPUs of the Pods and templates of a Case, as `domain.gpus` counts them."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, TypeAlias, cast
+from weakref import proxy
+
+from ganger.domain.errors import GangerError
+from ganger.domain.findings.finding import Loss
+from ganger.domain.gpus.cards import Gpus, as_number, rounded_up
+from ganger.domain.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_of
+from ganger.domain.gpus.fractions import fraction_in, may_have_fraction
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.per_state import once_per_state
+from ganger.queries.why.case.case import Case
+
+Counted: TypeAlias = tuple[int, PodGpus]
+"""So many Pods, and the GPUs of each."""
+
+
+@once_per_state
+def counts_in(state: State) -> GpuCounts:
+    """They have only a proxy: a value that refers to its State would keep that State for ever."""
+    return GpuCounts(cast(State, proxy(state)))
+
+
+def of_pods(case: Case, pods: Sequence[Pod]) -> Iterator[Counted]:
+    """A manifest is read only if its annotations can ask for a part of a GPU."""
+    counts, unsure = counts_in(case.state), []
+    for pod in pods:
+        found = counts.of_pod(pod)
+        if may_have_fraction(pod.spec) and (found is NO_GPUS or pod.spec.entries):
+            unsure.append(pod)
+        else:
+            yield 1, found
+    manifests = case.manifests_at([pod.manifest for pod in unsure]) if unsure else {}
+    for pod in unsure:
+        yield 1, counts.of_pod(pod, fraction_in(manifests[pod.manifest]["metadata"].get("annotations")))
+
+
+def of_template(case: Case, number: int, template: Mapping[str, Any]) -> Counted:
+    """A template that is invalid makes no Pods, so it has no GPUs."""
+    with suppress(GangerError, ValueError):
+        return number, counts_in(case.state).of_template(case.ref.namespace, template)
+    return number, NO_GPUS
+
+
+def gpus_of_pods(case: Case, pods: Sequence[Pod]) -> Gpus:
+    return total_of(of_pods(case, pods))
+
+
+def loss_of(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
+    """What the job `subject` loses if `pods` are stopped now."""
+    gpus = gpus_of_pods(case, pods)
+    run_us = sum(max(case.now - pod.started_us, 0) for pod in pods if pod.started_us is not None)
+    return Loss(
+        subject=subject,
+        pods=len(pods),
+        gpus=rounded_up(gpus),
+        exact_gpus=as_number(gpus),
+        run_seconds=run_us // SECOND,
+    )
