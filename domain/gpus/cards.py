@@ -47,6 +47,7 @@ _SHARING: Final = re.compile(r"(-MIG-.*|-SHARED)$")
 _PROFILE: Final = re.compile(r"(?<![0-9a-z])(?:([1-7])c\.)?(([1-7])g\.[0-9]+gb)")
 _OF_FOUR_SLICES: Final = frozenset({"1g.6gb", "2g.12gb", "4g.24gb", "2g.48gb", "4g.96gb"})
 """The MIG profiles of the A30 and the RTX PRO 6000. The other cards have seven compute slices."""
+_WITH_1G_24GB: Final = re.compile("rtx|h[12]00", re.IGNORECASE)
 _PARTITION: Final = re.compile(r"([cdqst])px_nps")
 _PARTITIONS: Final = {"s": 1, "d": 2, "t": 3, "q": 4, "c": 8}
 _NEURON_CORE: Final = "aws.amazon.com/neuroncore"
@@ -137,7 +138,7 @@ def mig_share(text: str, model: str = "") -> Share | None:
         return None
     slices, profile = int(found[1] or found[3]), found[2]
     if profile == "1g.24gb":  # both the RTX PRO 6000 and the H100 with 94 or 96 GB have it
-        return Share(slices, 4 if "rtx" in model.lower() else 7, known=bool(model))
+        return Share(slices, 4 if "rtx" in model.lower() else 7, known=bool(_WITH_1G_24GB.search(model)))
     return Share(slices, 4 if profile in _OF_FOUR_SLICES else 7)
 
 

@@ -4,7 +4,7 @@ Source: KAI-Scheduler, pkg/common/constants and pkg/binder/binding/resourcereser
 """
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from fractions import Fraction
 from typing import Final
 
@@ -18,6 +18,8 @@ from ganger.domain.state.objects import Pod, SchedulingSpec
 FRACTION, MEMORY, DEVICES = ANNOTATIONS = ("gpu-fraction", "gpu-memory", "gpu-fraction-num-devices")
 GROUP_LABEL: Final = "runai-gpu-group"
 """The Pods with one value share a card."""
+RESERVES_CARD: Final = "(reserves a card)"
+"""Marks a Pod that `reserves_card` in a redacted log. No API server accepts a label with such a key."""
 
 _NUMBER: Final = re.compile(r"[01]?\.[0-9]{1,20}|1")
 
@@ -55,6 +57,10 @@ def may_have_fraction(spec: SchedulingSpec) -> bool:
 
 def reserves_card(pod: Pod) -> bool:
     """Whether `pod` only keeps a card for Pods with fractions. A tenant cannot choose its namespace."""
-    if "reservation/gpu-reservation-" not in pod.key:
-        return False
-    return any(key == GROUP_LABEL for key, _ in pod.labels)
+    return is_reservation(pod.key, pod.labels)
+
+
+def is_reservation(key: str, labels: Iterable[tuple[str, object]]) -> bool:
+    """`reserves_card`, for a Pod with this `namespace/name` and these labels."""
+    mark = GROUP_LABEL if "reservation/gpu-reservation-" in key else RESERVES_CARD
+    return any(name == mark for name, _ in labels)

@@ -16,12 +16,13 @@ from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
-from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS
+from ganger.domain.gpus.fractions import RESERVES_CARD, is_reservation
+from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.versions.alpha_groups import ALPHA_VERSIONS, WRITTEN_IN
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.domain.redaction import claims
+from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, OWN_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM
@@ -396,6 +397,8 @@ class Redactor:
         redacted = (self._for_devices() if kind in _OF_DEVICES else self)._fields(manifest)
         if kind is not None:
             redacted["metadata"]["name"] = self._key(kind, manifest["metadata"]["name"])
+        if kind == POD.name and _reserves_card(manifest["metadata"]):
+            redacted["metadata"]["labels"][RESERVES_CARD] = ""
         for field in ("apiVersion", "kind"):
             if field in manifest:
                 redacted[field] = manifest[field]
@@ -403,7 +406,7 @@ class Redactor:
 
     def key(self, key: str) -> str:
         """The pseudonym of a key of labels, taints or finalizers, unless it is well known."""
-        return key if key in _WELL_KNOWN else self.name(key)
+        return key if key in _WELL_KNOWN or gpu_shares.is_about_gpus(key) else self.name(key)
 
     def _fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         return {field: self._field(field, value) for field, value in fields.items() if field not in _LEFT_OUT}
@@ -472,7 +475,11 @@ class Redactor:
         if key in claims.ZONE_KEYS and "__" in value:
             return "__".join(map(self.name, value.split("__")))
         is_amount = key in self._numeric or key in INDEX_LABELS
-        return value if is_amount and _is_number(value) else self.name(value)
+        if is_amount and _is_number(value):
+            return value
+        if gpu_shares.is_about_gpus(key):
+            return gpu_shares.redacted_value(key, value, self.name)
+        return self.name(value)
 
     def _image(self, image: str) -> str:
         """The image of a container or a node. The tag `latest` remains, since it is also the default."""
@@ -508,8 +515,8 @@ class _DeviceRedactor(Redactor):
                 return super()._field(field, value)
 
     def _attribute(self, name: str, value: Any) -> Any:
-        is_version = isinstance(value, dict) and "version" in value
-        return value if is_version or name.rpartition("/")[2] in self._selected else self._field("", value)
+        stays = (isinstance(value, dict) and "version" in value) or gpu_shares.tells_share(name, value)
+        return value if stays or name.rpartition("/")[2] in self._selected else self._field("", value)
 
 
 def numeric_keys(payload: ev.Payload) -> dict[str, None]:
@@ -589,6 +596,12 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return payload
         case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
             return payload
+
+
+def _reserves_card(metadata: Mapping[str, Any]) -> bool:
+    """Only its name tells that, and the name gets a pseudonym."""
+    key = f"{metadata.get('namespace')}/{metadata['name']}"
+    return is_reservation(key, (metadata.get("labels") or {}).items())
 
 
 def _word(text: str) -> str:

@@ -1,0 +1,83 @@
+"""A redacted log has the same shares of cards, and no names."""
+
+from io import BytesIO
+
+import pytest
+
+from ganger.domain.gpus.cards import CARD
+from ganger.domain.gpus.counts import NO_GPUS, GpuCounts
+from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.replay.exporting.redact import redact_log
+from ganger.replay.replay import StoredLog, replay
+from ganger.store.files.importing import import_log
+from ganger.worker.cluster import Cluster
+from support.objects import devices
+from support.objects.mixed_gpus import GPU, WAYS, job_with, supply
+from support.questions.creating import spec_of, thing
+from support.running.observed import added, observed
+
+
+@pytest.fixture
+def redacted(tmp_path, sqlite_store):
+    def of(*objects):
+        file = BytesIO()
+        with observed(tmp_path, added(*objects), listed=True) as cluster:
+            redact_log(cluster.log, file, codes={}, spool=BytesIO)
+        assert not [word for word in (b"secret", b"A100", b"T4") if word in file.getvalue()]
+        import_log(sqlite_store, "shared", BytesIO(file.getvalue()))
+        shared = Cluster.open(sqlite_store, "shared", clock=cluster.clock)
+        assert replay(StoredLog(shared.log)).same
+        return shared
+
+    return of
+
+
+def cards_of_node(cluster):
+    (name,) = cluster.state.node_records
+    return GpuCounts(cluster.state).of_node(name)
+
+
+@pytest.mark.parametrize("way", WAYS)
+def test_nodes_pods_and_templates(redacted, way):
+    cluster = redacted(*supply(way), *job_with(way, "secret", 3, "Running", "Unbound"))
+    assert [job.gpus for job in JobsByCause(cluster).current()] == [WAYS[way].of(3) * CARD]
+    assert cards_of_node(cluster).total == WAYS[way].cards * CARD
+
+
+@pytest.mark.parametrize(
+    ("resource", "labels", "cards"),
+    [
+        (GPU, {"cloud.google.com/gke-gpu-partition-size": "1g.5gb"}, 4),
+        (GPU, {"cloud.google.com/gke-max-shared-clients-per-gpu": "4"}, 7),
+        ("nvidia.com/mig-1g.5gb", {"nvidia.com/mig-1g.5gb.replicas": "2"}, 2),
+        (GPU, {f"{GPU}.product": "secret-MIG-1g.5gb-SHARED", f"{GPU}.replicas": "4"}, 1),
+        ("amd.com/gpu", {"amd.com/gpu.compute-memory-partition": "qpx_nps4"}, 7),
+        (
+            GPU,
+            {f"{GPU}.product": "a-MIG-secret", f"{GPU}.memory": "secret", "nvidia.com/mig-secret.count": "1"},
+            28,
+        ),
+    ],
+)
+def test_labels(redacted, resource, labels, cards):
+    node = thing("Node", "secret", namespace="", status={"allocatable": {resource: "28"}})
+    node["metadata"]["labels"] = labels
+    assert cards_of_node(redacted(node)).total == cards * CARD
+
+
+def test_the_profile_of_a_device(redacted):
+    slices = [
+        devices.device(name, attributes={"profile": {"string": profile}, "uuid": {"string": "secret"}})
+        for name, profile in (("a", "3g.40gb"), ("b", "secret"))
+    ]
+    node, device_class, *_ = supply("claims")
+    assert cards_of_node(redacted(node, device_class, devices.pool(slices, "claims"))).total == CARD * 10 // 7
+
+
+@pytest.mark.parametrize(("namespace", "is_free"), [("secret-resource-reservation", True), ("secret", False)])
+def test_the_pod_that_reserves_a_card(redacted, namespace, is_free):
+    spec = spec_of(limits={GPU: "1"}, nodeName="fraction")
+    pod = thing("Pod", "gpu-reservation-secret", namespace=namespace, spec=spec)
+    pod["metadata"]["labels"] = {"runai-gpu-group": "secret"}
+    state = redacted(*supply("fraction"), pod).state
+    assert [GpuCounts(state).of_pod(each) is NO_GPUS for each in state.pods.values()] == [is_free]
