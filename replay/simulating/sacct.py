@@ -1,10 +1,11 @@
-"""The jobs in the output of Slurm's `sacct -P`.
+"""The jobs in the output of Slurm's `sacct`, with separators or with fixed columns.
 
 A job becomes a gang with a Pod for each of its nodes, and comes when it was eligible: a hold or a dependency
 is no wait for nodes. Each run of a requeued job is a job of its own. The components of a heterogeneous job
 are one gang.
 
-Source: a run of Slurm 22.05; src/sacct/print.c of 26.11, and of 20.02 for the suffixes of ReqMem.
+Source: a run of Slurm 22.05; src/sacct/print.c and src/common/print_fields.c of 26.11, and print.c of 20.02
+for the suffixes of ReqMem.
 """
 
 import re
@@ -15,6 +16,8 @@ from functools import lru_cache
 from math import ceil
 from typing import Final
 
+from ganger.domain.kube.wording import named
+from ganger.replay.simulating.sacct_gpus import GpuTally, is_device
 from ganger.replay.simulating.trace_jobs import (
     GPU,
     LONGEST_DEADLINE,
@@ -24,7 +27,15 @@ from ganger.replay.simulating.trace_jobs import (
     from_zero,
     quantities,
 )
-from ganger.replay.simulating.trace_tables import BadTrace, Row, Seconds, Table
+from ganger.replay.simulating.trace_tables import (
+    DAY_S,
+    BadTrace,
+    Row,
+    Seconds,
+    Table,
+    from_day_number,
+    may_be_day_number,
+)
 
 COMMAND: Final = (
     "TZ=UTC sacct -aXDP -S now-30days "
@@ -50,9 +61,12 @@ _FREE_TEXT: Final = (
     "workdir",
 )
 _NO_VALUE: Final = frozenset(("Unknown", "None", "UNLIMITED", "Partition_Limit", "INVALID"))
+_CUT: Final = "+"
+"""The last character of a value that is longer than its fixed column."""
 _ID: Final = re.compile(r"(\d+(?:_\d+|_\[[^\]]*\]?)?)(\+\d+)?(\..+)?")
 """A job or tasks of an array, the component of a heterogeneous job, and a step."""
 _AMOUNT: Final = re.compile(r"(\d{1,15}(?:\.\d{1,6})?)([KMGTP]?)\??")
+_WAS_CUT: Final = f"was cut to the width of its column; save the log with `{COMMAND}`"
 _SUCH_AS: Final = "must have amounts such as cpu=8,gres/gpu=1,mem=64G,node=1"
 
 
@@ -70,20 +84,30 @@ def read_sacct(table: Table, notes: list[str]) -> list[Job]:
     # Logs that were joined can have a record twice. The later one knows more.
     records: dict[tuple[str, str], dict[str, Row]] = {}
     latest: Seconds = 0
+    cut_accounts: set[str] = set()
     for row in _rows(table):
         column = _first(row, "JobID")
         if (found := _ID.fullmatch(row.text(column))) is None:
-            raise row.wrong(column, "must be the ID of a job, such as 101, 101_4 or 101+0")
+            rule = "must be the ID of a job, such as 101, 101_4 or 101+0"
+            raise row.wrong(column, _WAS_CUT if row.text(column).endswith(_CUT) else rule)
         if not found[3]:
+            if table.has_fixed_columns:
+                cut_accounts.update(_check_cut_values(row))
             runs = records.setdefault((found[1], found[2] or ""), {})
             runs[row.fields.get("submit") or row.fields.get("start", "")] = row
-            latest = max(latest, row.moment("end") or row.moment("start") or row.moment("submit") or 0)
+            latest = max(latest, _moment(row, "end") or _moment(row, "start") or _moment(row, "submit") or 0)
     jobs: dict[str, Job] = {}
+    tally = GpuTally()
     for (number, _), runs in records.items():
         for count, row in enumerate(runs.values(), 1):
             name = f"job-{_dashed(number)}" + (f"-run-{count}" if count > 1 else "")
-            job = _job(name, row, latest)
+            job = _job(name, row, latest, tally)
             jobs[name] = _joined(jobs[name], job) if name in jobs else job
+    notes += (f"{table.path}: {each}" for each in tally.notes())
+    if cut_accounts:
+        notes.append(
+            f"{table.path}: accounts that sacct has cut can stand for several: {named(sorted(cut_accounts))}"
+        )
     if jobs and not any(GPU in requests for job in jobs.values() for _, requests in job.pod_sets):
         notes.append(
             f"{table.path}: no job has GPUs; Slurm logs them only with AccountingStorageTRES=gres/gpu"
@@ -105,7 +129,7 @@ def _rows(table: Table) -> Iterator[Row]:
     free = [index for index, name in enumerate(names) if name in _FREE_TEXT]
     can_skip = bool(free) and set(names[free[0] : free[-1]]).isdisjoint(_USED)
     used = [(index, name) for index, name in enumerate(names) if name in _USED]
-    for line, cells in table.cells(has_quotes=table.separator != "|"):
+    for line, cells in table.cells(has_free_text=table.separator != ","):
         if not any(cells) or cells == table.written:
             continue
         if can_skip and len(cells) > len(names):
@@ -122,18 +146,44 @@ def _first(row: Row, needed: str) -> str:
     return next((column for column in _NEEDED[needed] if column in row.fields), _NEEDED[needed][0])
 
 
-def _job(name: str, row: Row, latest: Seconds) -> Job:
+def _check_cut_values(row: Row) -> list[str]:
+    """The account, if sacct has cut it. Raises BadTrace if it has cut a value that a run needs."""
+    needed = [_first(row, each) for each in ("Submit", "Start", "Elapsed")]
+    needed += [_first(row, "AllocTRES")] if "start" in row.fields else []
+    for column in needed:
+        if row.fields.get(column, "").endswith(_CUT):
+            raise row.wrong(column, _WAS_CUT)
+    return [account] if (account := row.fields.get("account", "")).endswith(_CUT) else []
+
+
+def _moment(row: Row, column: str) -> Seconds | None:
+    """sacct writes dates or seconds since 1970, so a much smaller number is from a spreadsheet."""
+    at = row.moment(column)
+    return from_day_number(at) if at and may_be_day_number(at) and row.is_number(column) else at
+
+
+def _length(row: Row, column: str) -> Seconds | None:
+    """A spreadsheet that has made day numbers of the dates has done the same to `01:00:00`."""
+    seconds = row.seconds(column)
+    if seconds and column != "elapsedraw" and row.is_number(column):
+        is_in_days = seconds % 1 or _moment(row, "start") != row.moment("start")
+        return round(seconds * DAY_S) if is_in_days else seconds
+    return seconds
+
+
+def _job(name: str, row: Row, latest: Seconds, tally: GpuTally) -> Job:
     """A job that still runs ends at the `latest` time of the log."""
-    came, start = row.moment(_first(row, "Submit")), row.moment("start")
+    came, start = _moment(row, _first(row, "Submit")), _moment(row, "start")
     duration_s = None if start is None else _duration(row, start, latest)
     # Slurm 22.05 gives a job that was cancelled in the queue a Start, but no time and no resources.
     if start is None or duration_s is None or not (duration_s or "alloctres" in row.fields):
         return Job(name, came or start or 0, None, 1, 1, _asked_in_vain(row), (), None)
     if came is None:
         raise row.wrong("submit", "must be known for a job that has started")
-    (count, requests), *others = _pod_sets(row)
+    (count, requests), *others = _pod_sets(row, tally, duration_s)
     pods = count + sum(more for more, _ in others)
-    limit_s = row.seconds("timelimit") or 60 * (row.whole("timelimitraw") or 0)
+    has_limit = not row.fields.get("timelimit", "").endswith(_CUT)  # such as `Partition+`
+    limit_s = (has_limit and _length(row, "timelimit")) or 60 * (row.whole("timelimitraw") or 0)
     team = _dashed(row.fields.get("account", ""))
     return Job(
         name=name,
@@ -156,16 +206,16 @@ def _job(name: str, row: Row, latest: Seconds) -> Job:
 def _asked_in_vain(row: Row) -> Mapping[str, str]:
     """Of a job that never started, only this matters: one CPU if it surely needs no GPUs, else nothing."""
     asked = row.fields.get("reqtres", "")
-    return {"cpu": "1"} if "cpu=" in asked and "gres/" not in asked else {}
+    return {"cpu": "1"} if "cpu=" in asked and "gres/" not in asked and not asked.endswith(_CUT) else {}
 
 
 def _duration(row: Row, start: Seconds, latest: Seconds) -> Seconds:
-    if (column := _first(row, "Elapsed")) != "end" and (elapsed := row.seconds(column)) is not None:
+    if (column := _first(row, "Elapsed")) != "end" and (elapsed := _length(row, column)) is not None:
         return elapsed
-    return max((row.moment("end") or latest) - start, 0)
+    return max((_moment(row, "end") or latest) - start, 0)
 
 
-def _pod_sets(row: Row) -> list[tuple[int, Mapping[str, str]]]:
+def _pod_sets(row: Row, tally: GpuTally, duration_s: Seconds) -> list[tuple[int, Mapping[str, str]]]:
     """sacct has only the sums over the nodes. They are spread evenly, and GPUs stay whole."""
     column = _first(row, "AllocTRES")
     tres = {name: amount for name, _, amount in (each.partition("=") for each in row.text(column).split(","))}
@@ -181,9 +231,8 @@ def _pod_sets(row: Row) -> list[tuple[int, Mapping[str, str]]]:
     if not 1 <= nodes <= MOST_OF_A_JOB:
         raise row.wrong(column, f"must have from 1 to {MOST_OF_A_JOB} nodes")
     cpus = amount(tres.get("cpu", "0"))
-    # `gres/gpu` is the sum of the types, such as `gres/gpu:a100`. A site may log either, or both.
-    typed = (amount(text) for name, text in tres.items() if name.startswith("gres/gpu:"))
-    each, more = divmod(int(amount(tres["gres/gpu"]) if "gres/gpu" in tres else sum(typed)), nodes)
+    devices = {name: int(amount(text)) for name, text in tres.items() if is_device(name)}
+    each, more = divmod(tally.whole_gpus(devices, nodes, duration_s), nodes)
     if "mem" in tres:
         memory = amount(tres["mem"], unit="M")
     else:  # until Slurm 21.08, ReqMem is for each node or each cpu

@@ -3,6 +3,7 @@
 import csv
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from fractions import Fraction
 from itertools import chain, islice
@@ -21,6 +22,8 @@ Seconds: TypeAlias = int | Fraction
 _MOST: Final = 10**10
 _LONGEST_LINE: Final = 1 << 20
 _SEPARATORS: Final = ",;\t|"
+_SPACES: Final = " "
+_RULER: Final = re.compile(r"\s*-+( +-+)+\s*")
 _MOST_TITLE_LINES: Final = 20
 _NUMBER: Final = re.compile(r"-?\d{1,20}(?:[.,]\d{1,20})?(?:[eE][-+]?\d\d?)?")
 """Spreadsheets and R also write `8.0`, `8,00` and `1e+05`."""
@@ -28,6 +31,9 @@ _THOUSANDS: Final = re.compile(r"-?[1-9]\d{0,2}[.,]\d{3}")
 _CLOCK: Final = re.compile(r"(?:(\d{1,5})(?:-| days?,? ))?(\d{1,6}):([0-5]\d):([0-5]\d(?:\.\d{1,9})?)")
 _DATE: Final = re.compile(r"\d{4}[-/]\d\d[-/]\d\d")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+DAY_S: Final = 86_400
+_DAY_OF_EPOCH: Final = 25_569
+"""Spreadsheets keep a date as the days since 30 December 1899."""
 
 
 class BadTrace(GangerError):
@@ -79,6 +85,13 @@ class Row:
             raise self.wrong(column, f"must be seconds from 0 to {_MOST}, or {or_else}")
         return number
 
+    def is_number(self, column: str) -> bool:
+        return _NUMBER.fullmatch(self.fields.get(column, "")) is not None
+
+    def has_fraction(self, column: str) -> bool:
+        value = self.fields.get(column, "")
+        return not value.isdecimal() and bool((_number(value) or 0) % 1)
+
     def is_date(self, column: str) -> bool:
         return _DATE.match(self.fields.get(column, "")) is not None
 
@@ -97,6 +110,16 @@ class Row:
         return Fraction(micros, SECOND) if micros % SECOND else micros // SECOND
 
 
+def may_be_day_number(number: Seconds) -> bool:
+    """Whether a spreadsheet has this number for a date from 2000 to 2049."""
+    return 36_526 <= number < 54_789
+
+
+def from_day_number(number: Seconds) -> int:
+    """The nearest second since 1970."""
+    return round((number - _DAY_OF_EPOCH) * DAY_S)
+
+
 def _number(text: str) -> Seconds | None:
     if not _NUMBER.fullmatch(text):
         return None
@@ -107,37 +130,81 @@ class Table:
     """A file that is read once. Its header is the first line with the most of the `wanted` columns.
 
     `names` are those of the header in lower case, with `_` between words; `written` keeps their spelling.
+    If spaces separate the columns, a line of dashes below the header can give their widths.
     """
 
     def __init__(self, path: Path, wanted: tuple[str, ...]) -> None:
         self.path, lines = path, _lines(path)
-        self.first_lines = list(islice(lines, _MOST_TITLE_LINES + 1))
-        headers = (
-            (
-                number,
-                separator,
-                ["_".join(cell.strip('" ').split()) for cell in line.strip().split(separator)],
-            )
-            for number, line in enumerate(self.first_lines or [""], 1)
-            for separator in _SEPARATORS
+        self.first_lines = list(islice(lines, _MOST_TITLE_LINES + 2))
+        numbered = list(enumerate(self.first_lines[: _MOST_TITLE_LINES + 1] or [""], 1))
+        headers = chain(
+            ((number, each, line.split(each)) for number, line in numbered for each in _SEPARATORS),
+            ((number, _SPACES, line.split()) for number, line in numbered if "," not in line),
         )
         self.header_line, self.separator, _ = max(
-            headers, key=lambda header: len({_name(cell) for cell in header[2]}.intersection(wanted))
+            headers,
+            key=lambda header: len(
+                {_name(_joined(cell.strip().strip('"'))) for cell in header[2]} & {*wanted}
+            ),
         )
-        self._lines = chain(self.first_lines[self.header_line - 1 :], lines)
+        rest = self.first_lines[self.header_line - 1 :]
+        ruler = rest[1] if self.separator == _SPACES and rest[1:] and _RULER.fullmatch(rest[1]) else ""
+        self._spans = [each.span() for each in re.finditer("-+", ruler)]
+        self._lines = enumerate(chain(rest, lines), self.header_line)
         _, header = next(self.cells(), (0, []))
-        self.written = ["_".join(cell.split()) for cell in header]
+        self.written = [_joined(cell) for cell in header]
         self.names = [_name(cell) for cell in self.written]
 
-    def cells(self, *, has_quotes: bool = True) -> Iterator[tuple[int, list[str]]]:
-        """The lines that were not read yet, each with its number."""
-        quoting: Final = csv.QUOTE_MINIMAL if has_quotes else csv.QUOTE_NONE
-        reader = csv.reader(self._lines, delimiter=self.separator, skipinitialspace=True, quoting=quoting)
+    @property
+    def has_fixed_columns(self) -> bool:
+        return bool(self._spans)
+
+    def cells(self, *, has_free_text: bool = False) -> Iterator[tuple[int, list[str]]]:
+        """The lines that were not read yet, each with its number.
+
+        With `has_free_text`, a quote can be part of a field, so it never joins two lines.
+        """
+        if self.separator == _SPACES or has_free_text:
+            return (
+                (number, [cell.strip() for cell in self._split(number, line)]) for number, line in self._lines
+            )
+        return self._csv_cells()
+
+    def _csv_cells(self) -> Iterator[tuple[int, list[str]]]:
+        number = self.header_line
+
+        def lines() -> Iterator[str]:
+            nonlocal number
+            for number, line in self._lines:  # noqa: B007 - the loop below reads it
+                yield line
+
         try:
-            for row in reader:
-                yield self.header_line + reader.line_num, [cell.strip() for cell in row]
+            for row in csv.reader(lines(), delimiter=self.separator, skipinitialspace=True):
+                yield number, [cell.strip() for cell in row]
         except csv.Error as error:
-            raise BadTrace(f"{self.path}: {error}, in line {self.header_line + reader.line_num}") from error
+            raise BadTrace(f"{self.path}: {error}, in line {number}") from error
+
+    def _split(self, number: int, line: str) -> list[str]:
+        if self._spans:
+            return [] if _RULER.fullmatch(line) else self._fixed_cells(number, line)
+        if self.separator == _SPACES:
+            return [cell.strip('"') for cell in line.split()]
+        if '"' in line:
+            with suppress(csv.Error):
+                cells = next(csv.reader([line.strip(" \r\n")], delimiter=self.separator, strict=True))
+                # A spreadsheet that did not know the separator has saved the line as one field.
+                return cells if len(cells) > 1 else cells[0].split(self.separator)
+            return [cell.strip().strip('"') for cell in line.split(self.separator)]
+        return line.split(self.separator)
+
+    def _fixed_cells(self, number: int, line: str) -> list[str]:
+        """A width counts bytes, as in C. Other programs count characters."""
+        for text, encoding in ((line.encode().decode("latin-1"), "latin-1"), (line, "utf-8")):
+            if not any(text[end : end + 1].strip(" \r\n") for _, end in self._spans):
+                return [
+                    text[start:end].encode(encoding).decode(errors="replace") for start, end in self._spans
+                ]
+        raise BadTrace(f"{self.path}, line {number}: must fit the columns that the line of dashes marks")
 
     def rows(self, needed: tuple[str, ...]) -> Iterator[Row]:
         """The rows that are not empty. Raises BadTrace if the header or a row lacks a `needed` column."""
@@ -162,6 +229,10 @@ class Table:
             own for name, own in zip(self.names, self.written, strict=True) if name and name not in used
         ]
         return [f"{self.path}: columns that are not used: {', '.join(others)}"] if others else []
+
+
+def _joined(cell: str) -> str:
+    return "_".join(cell.split())
 
 
 def _name(written: str) -> str:

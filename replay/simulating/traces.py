@@ -6,7 +6,7 @@ the columns. An empty field means unknown, never zero.
 
 import re
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import ceil
 from pathlib import Path
 from typing import Any, Final
@@ -14,6 +14,8 @@ from typing import Any, Final
 from ganger.domain.admission.names import label
 from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of, quantity_of
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.simulating import sacct
 from ganger.replay.simulating.trace_jobs import (
     GPU,
@@ -26,7 +28,7 @@ from ganger.replay.simulating.trace_jobs import (
     from_zero,
     quantities,
 )
-from ganger.replay.simulating.trace_tables import BadTrace, Row, Table
+from ganger.replay.simulating.trace_tables import BadTrace, Row, Table, from_day_number, may_be_day_number
 
 __all__ = ["GPU", "NAMESPACE", "BadTrace", "Job", "Trace", "node_manifest", "read_trace", "without_limits"]
 
@@ -45,6 +47,9 @@ _MORE_JOB_COLUMNS: Final = (
     "wait_s",
 )
 _MOST_PODS: Final = 110
+_TELLING_COLUMNS: Final = (*_JOB_COLUMNS, *sacct.TELLING_COLUMNS)
+_MOST_DAYS: Final = 1100
+"""Day numbers that are more than three years apart are more likely seconds."""
 _TOTAL: Final = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?( .*)?", re.IGNORECASE)
 
 
@@ -64,8 +69,8 @@ def read_trace(path: Path) -> Trace:
     of_nodes, of_jobs = path / "nodes.csv", path / "jobs.csv" if path.is_dir() else path
     has_nodes = path.is_dir() and (of_nodes.exists() or not of_jobs.exists())
     nodes = _nodes(Table(of_nodes, _NODE_COLUMNS), notes) if has_nodes else {}
-    table = Table(of_jobs, (*_JOB_COLUMNS, *sacct.TELLING_COLUMNS))
-    if len(set(_JOB_COLUMNS).intersection(table.names)) > 1:
+    table = Table(of_jobs, _TELLING_COLUMNS)
+    if _is_of_jobs(table):
         divided = any(QUEUE in labels for _, labels in nodes.values())
         jobs = _jobs(table, notes, divided=divided, has_models=has_nodes)
     elif sacct.is_sacct(table):
@@ -80,6 +85,24 @@ def read_trace(path: Path) -> Trace:
     unlimited = without_limits(amounts_of(dict(each)) for each in requests)
     manifests = (node_manifest(name, unlimited | has, labels) for name, (has, labels) in nodes.items())
     return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes))
+
+
+def kind_of_trace(path: Path) -> str | None:
+    """What a file or a folder's jobs.csv is by its header, in words. None if it is no trace."""
+    try:
+        of_jobs = path / "jobs.csv" if path.is_dir() else path
+        if not of_jobs.is_file():  # a pipe can be read only once
+            return None
+        table = Table(of_jobs, _TELLING_COLUMNS)
+    except (BadTrace, OSError):
+        return None
+    if _is_of_jobs(table):
+        return "a table of jobs"
+    return "a log of sacct" if {"jobid", "jobidraw"}.intersection(table.names) else None
+
+
+def _is_of_jobs(table: Table) -> bool:
+    return len(set(_JOB_COLUMNS).intersection(table.names)) > 1
 
 
 def without_limits(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
@@ -131,7 +154,8 @@ def _says_total(row: Row, column: str) -> bool:
 def _jobs(table: Table, notes: list[str], *, divided: bool, has_models: bool) -> list[Job]:
     notes += table.unused((*_JOB_COLUMNS, *_MORE_JOB_COLUMNS, *(["gpu_model"] if has_models else [])))
     jobs: list[Job] = []
-    has_dates, all_s = False, 0.0
+    has_dates, all_s, fractions = False, 0.0, 0
+    fractional: Row | None = None
     for row in table.rows(_JOB_COLUMNS):
         # A job can be called "sum", too. But it has a time, and does not run as long as all others together.
         if _says_total(row, "job") and (
@@ -142,6 +166,8 @@ def _jobs(table: Table, notes: list[str], *, divided: bool, has_models: bool) ->
             continue
         jobs.append(_job(row, divided=divided, has_models=has_models))
         all_s += jobs[-1].duration_s or 0
+        fractions += row.has_fraction("gpu")
+        fractional = fractional or (row if row.has_fraction("duration_s") else None)
         if len(jobs) == 1:
             has_dates = row.is_date("submit_s")
         elif row.is_date("submit_s") != has_dates:
@@ -153,7 +179,28 @@ def _jobs(table: Table, notes: list[str], *, divided: bool, has_models: bool) ->
         notes.append(
             f"{table.path}: jobs without wait_s count as never started in the row `as it was`: {unknown}"
         )
+    if fractions:
+        have = f"{so_many(fractions, 'job')} {number_of(fractions, 'has', 'have')}"
+        notes.append(
+            f"{table.path}: {have} a fraction of a GPU, which is rounded up to a whole GPU for each Pod"
+        )
+    if not has_dates and jobs and all(may_be_day_number(job.submit_s) for job in jobs):
+        return _with_day_numbers(table, jobs, notes, fractional)
     return from_zero(jobs) if has_dates else jobs
+
+
+def _with_day_numbers(table: Table, jobs: list[Job], notes: list[str], fractional: Row | None) -> list[Job]:
+    """All times of `jobs` look like a spreadsheet's dates. The duration in `fractional` is not whole."""
+    first, last = min(job.submit_s for job in jobs), max(job.submit_s for job in jobs)
+    looks = f"{table.path}: submit_s looks like the day numbers of a spreadsheet"
+    if last - first > _MOST_DAYS:
+        notes.append(f"{looks}, but is read as seconds; write dates as 2026-03-01 08:00:00")
+        return jobs
+    if fractional and all((job.duration_s or 0) < 60 for job in jobs):
+        raise fractional.wrong("duration_s", "looks like days, as submit_s does: multiply it by 86400")
+    since = rfc3339(from_day_number(first) * SECOND)[:10]
+    notes.append(f"{looks}, and is read as dates from {since}; if it has seconds, let them count from 0")
+    return from_zero([replace(job, submit_s=from_day_number(job.submit_s)) for job in jobs])
 
 
 def _job(row: Row, *, divided: bool, has_models: bool) -> Job:

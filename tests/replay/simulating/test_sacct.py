@@ -76,3 +76,93 @@ def test_a_log_without_the_columns_gets_the_command_of_the_manual(tmp_path, head
     with pytest.raises(BadTrace, match=f"log, line 1: .*`{COMMAND}`"):
         read(tmp_path, header)
     assert COMMAND in (REPO / "docs" / "traces.md").read_text()
+
+
+TRES = "cpu=8,gres/gpu=4,mem=64G,node=1"
+LOG = [
+    ["JobID", "JobName", "Account", "Submit", "Start", "Elapsed", "Timelimit", "AllocTRES"],
+    ["11", "größe 2", "birch", "2026-03-02T08:00:00", "2026-03-02T08:10:00", "01:00:00", "02:00:00", TRES],
+    ["12", "", "", "2026-03-02T09:00:00", "2026-03-02T09:00:00", "1-00:00:00", "Partition_Limit", TRES],
+    ["12.extern", "extern", "", "2026-03-02T09:00:00", "2026-03-02T09:00:00", "1-00:00:00", "", TRES],
+]
+
+
+def joined(rows, separator="|", quote=""):
+    return "".join(separator.join(f"{quote}{cell}{quote}" for cell in row) + "\n" for row in rows)
+
+
+def fixed(rows, widths=(-8, 10, 10, 19, 19, 10, 10, 40)):
+    """As sacct prints without -P. A width counts bytes, and a negative one aligns to the left."""
+
+    def cell(text, width):
+        raw = text.encode()
+        raw = raw[: abs(width) - 1] + b"+" if len(raw) > abs(width) else raw
+        return (b"%*s " % (width, raw)).decode()
+
+    lines = [rows[0], ["-" * abs(width) for width in widths], *rows[1:]]
+    return "".join("".join(map(cell, line, widths)) + "\n" for line in lines)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param(fixed(LOG), id="fixed columns"),
+        pytest.param(fixed(LOG).replace(" \n", "\r\n"), id="fixed columns, saved by an editor"),
+        pytest.param(f"$ sacct\n{fixed(LOG)}\n{fixed(LOG)}", id="fixed columns, pasted twice"),
+        pytest.param(joined(LOG, "|", '"'), id="quotes and bars"),
+        pytest.param(joined(LOG, "|", '"').replace("größe", 'a "b"'), id="quotes inside quotes"),
+        pytest.param(joined(LOG, ",", '"'), id="quotes and commas"),
+        pytest.param(joined(LOG).replace(TRES, f'"{TRES}"'), id="quotes where there is a comma"),
+        pytest.param(joined(LOG[:1]) + joined([["|".join(x)] for x in LOG[1:]], "", '"'), id="quoted lines"),
+        pytest.param(joined(LOG).replace("größe", '"größe'), id="a lone quote in a name"),
+        pytest.param(joined(LOG, ";").replace("größe", '"größe'), id="a lone quote and semicolons"),
+        pytest.param(
+            joined(LOG, ";")
+            .replace("2026-03-02T08:00:00", "46083,333333")
+            .replace("2026-03-02T08:10:00", "46083,340278")
+            .replace("2026-03-02T09:00:00", "46083,375")
+            .replace("01:00:00", "0,041666667")
+            .replace("02:00:00", "0,083333333"),
+            id="day numbers of a spreadsheet",
+        ),
+    ],
+)
+def test_a_log_as_people_save_it(tmp_path, text):
+    assert read(tmp_path, text).jobs == read(tmp_path, joined(LOG)).jobs
+
+
+def test_columns_that_only_spaces_separate(tmp_path):
+    rows = [[row[0], *row[3:]] for row in LOG[:3]]
+    assert read(tmp_path, joined(rows, "   ")).jobs == read(tmp_path, joined(rows)).jobs
+
+
+def test_a_value_that_sacct_has_cut_is_refused(tmp_path):
+    with pytest.raises(BadTrace, match=r"line 3: alloctres: 'cpu=8,gres/gpu=4,mem=6\+': was cut .* -aXDP"):
+        read(tmp_path, fixed(LOG, (-8, 10, 10, 19, 19, 10, 10, 23)))
+
+
+def test_a_cut_account_is_named(tmp_path):
+    notes = read(tmp_path, fixed(LOG).replace("     birch", "birch-and+")).notes
+    assert any("birch-and+" in note for note in notes)
+
+
+@pytest.mark.parametrize(
+    ("gres", "gpus", "said"),
+    [
+        ("gres/gpu:a100_1g.5gb=1,gres/gpu=1", [1], "count as 1 GPU-hours, but their slices were 0.14"),
+        ("gres/gpu:a100_1g.5gb=7,gres/gpu=7", [1], "1 job has MIG slices (a100_1g.5gb)"),
+        ("gres/gpu:nvidia_h100_80gb_hbm3_3g.40gb=4,gres/gpu:h100=1", [3], "their slices were 2.71"),
+        ("gres/gpu:1g.6gb=4,gres/gpu=6", [3], "MIG"),
+        ("gres/gpu:1g.10gb=2,gres/gpu=2,node=2", [1, 1], "count as 2 GPU-hours"),
+        ("gres/gpu:mig=2,gres/gpu=2", [2], "gres/gpu:mig, whose share of a GPU is unknown"),
+        ("gres/gpu:1g.24gb=2", [2], "gres/gpu:1g.24gb, whose share of a GPU is unknown"),
+        ("gres/shard:h100=12,gres/shard=12", [1], "gres/shard, whose share of a GPU is unknown"),
+        ("gres/mps=100,node=2", [1, 1], "gres/mps, whose share of a GPU is unknown"),
+        ("gres/gpu=1,gres/npu=2", [1], "gres/npu, which is not counted"),
+        ("gres/gpu:nvidia_a100-sxm4-80gb=2,gres/gpu=2,gres/gpumem=80G,gres/gpuutil=9", [2], None),
+    ],
+)
+def test_parts_of_gpus(tmp_path, gres, gpus, said):
+    trace = read(tmp_path, f"JobID|Submit|Start|Elapsed|AllocTRES\n1|5|5|01:00:00|cpu=2,{gres}")
+    assert [int(has[GPU]) for count, has in trace.jobs[0].pod_sets for _ in range(count)] == gpus
+    assert [said in note for note in trace.notes] == ([True] if said else [])
