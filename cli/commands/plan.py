@@ -52,8 +52,8 @@ class _GoalText(click.ParamType):
 @click.option(
     "--queues",
     multiple=True,
-    metavar="FILE|none",
-    help="Run with Kueue's objects in FILE, or without queues; can be repeated. Default: the recorded ones.",
+    metavar="PATH|none",
+    help="Run with the queues in a file or folder, or none; can be repeated. Default: the recorded ones.",
 )
 @click.option("--by", type=click.Choice(("namespace", "queue", "size")), help="Show a row for each group.")
 @click.option(
@@ -66,7 +66,9 @@ class _GoalText(click.ParamType):
 @click.option("--node", type=NodeText(), help="The kind of node, for a trace that lists no nodes.")
 @click.option("--like", metavar="NODE", help="Vary the nodes that are like this one; all others stay.")
 @click.option(
-    "--goal", type=_GoalText(), help="Search the nodes that keep a wait within a time: p95=1h, mean or max."
+    "--goal",
+    type=_GoalText(),
+    help="Search the nodes that keep the wait of GPU jobs within a time: p95=1h, mean or max.",
 )
 @click.option(
     "--since", type=MomentText(), help="Take the store's jobs from this position, time or age (30d)."
@@ -128,7 +130,7 @@ def command(
     from ganger.replay.planning.load import without_misfits
     from ganger.replay.planning.memory import within_free_memory
     from ganger.replay.planning.node_pool import pool_like, what_nodes_counts
-    from ganger.replay.planning.plan import Planner, RunName
+    from ganger.replay.planning.plan import Planner, RunName, Unchanged
 
     settings = _with_source(settings, trace, context, kubeconfig, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
@@ -136,7 +138,12 @@ def command(
     click.get_current_context().with_resource(within_free_memory())
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, own = _load(settings, trace, since, until, partial(_with_nodes, node=node, nodes=nodes, goal=goal))
-    load = without_misfits(load).sped_up(speedup)
+    load = without_misfits(load)
+    # The nodes of --node are not those on which the recorded waits arose.
+    unchanged = (
+        Unchanged(load, own or config_of_policy(KUBE_SCHEDULER)) if load.is_recorded and not node else None
+    )
+    load = load.sped_up(speedup)
     pool = pool_like(load, like) if nodes or goal or like else tuple(range(len(load.nodes)))
     # The run with the nodes and the policy of the store shows the error of the model.
     same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
@@ -147,11 +154,11 @@ def command(
     goal = goal and goal._replace(in_each_group=by is not None)
     is_complete = False
     with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
-        planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue")
+        planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue", goal=goal)
         with suppress(KeyboardInterrupt):
             planner.run([baseline, *(RunName(*each, n) for each in series for n in nodes or (len(pool),))])
             if goal is not None:
-                planner.search(goal, series)
+                planner.search(series, unchanged)
             is_complete = True
     plan = planner.plan(complete=is_complete)
     if output == "json":
@@ -162,6 +169,8 @@ def command(
         print("\n".join([*lines, counted] if (counted := what_nodes_counts(load, pool)) else lines))
     if chart is not None and plan.runs:
         _draw(plan, goal, chart)
+    if goal is not None and load.is_recorded and unchanged is None:
+        note("The trace lists no nodes, so no run was checked against its recorded waits.")
     if not is_complete:
         raise KeyboardInterrupt
     if any(each.nodes is None for each in plan.enough):

@@ -1,6 +1,7 @@
 """A plan as text: a row for each run, and the sentences that sum them up."""
 
 from collections.abc import Collection, Iterator, Sequence
+from functools import partial
 from math import inf
 from typing import Final
 
@@ -11,8 +12,10 @@ from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.plan import Enough, Plan, Recorded, RunName, name_of
+from ganger.replay.planning.job_sets import GoalRun
+from ganger.replay.planning.plan import Plan, Recorded, RunName, name_of
 from ganger.replay.planning.run import Run
+from ganger.replay.planning.verdict import Enough
 from ganger.replay.planning.waits import GroupWaits
 
 _WAITS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
@@ -33,9 +36,10 @@ def plan_lines(
     """
     if not plan.runs:
         return ["No run has ended."]
+    jobs, plan = plan.runs[0].jobs, plan.of_counted_jobs()
     first = next((run for run in plan.runs if name_of(run) == baseline), None)
     same = first if is_as_it_was else None
-    found = {(each.policy, each.queues): each.nodes for each in plan.enough}
+    found = {(each.policy, each.queues): each.found for each in plan.enough}
     shown = (
         run
         for run in plan.runs
@@ -47,25 +51,43 @@ def plan_lines(
     runs = sorted(shown, key=lambda run: run is not same)
     has_queues = any(run.queues for run in runs)
     lines = [
-        *_table(plan.recorded, runs, same, goal, by),
+        *_table(plan, runs, same, goal, by),
         "",
         _summary(plan, goal, by, has_queues=has_queues),
+        *_reservations(plan.enough, has_queues=has_queues),
     ]
     if first is not None and goal is None and (has_queues or by):
         lines += change_lines(first, runs, by or "queue")
-    if any(each.nodes is None and each.queues for each in plan.enough):
+    if any(each.found is None and each.queues for each in plan.enough):
         lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
     lines += _without_nodes(runs, goal)
     if plan.recorded is not None and same is not None:
         lines.append(_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
     running = f", beside {plan.already_running} that ran from the start" if plan.already_running else ""
+    counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
     lines.append(
-        f"Each run simulates {so_many(runs[0].jobs, 'job')}{running}."
+        f"Each run simulates {so_many(jobs, 'job')}{running}."
+        + (f" The table has the waits of the {counted} that the goal counts." if counted != str(jobs) else "")
         + (f" Left out: {left_out}." if left_out else "")
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
     return lines
+
+
+def _reservations(answers: Sequence[Enough], *, has_queues: bool) -> Iterator[str]:
+    """The doubts and notes of the answers. Those that only some answers have say which."""
+    whose: dict[str, list[Enough]] = {}
+    for each in answers:
+        for sentence in (*(doubt.message for doubt in each.doubts), *each.notes):
+            whose.setdefault(sentence, []).append(each)
+    for sentence, some in whose.items():
+        under = ", ".join(_under(each, has_queues=has_queues) for each in some)
+        yield sentence if len(some) == len(answers) else f"Under {under}: {sentence}"
+
+
+def _under(one: Run | Enough, *, has_queues: bool) -> str:
+    return f"{one.policy} and {queues_of(one.queues)}" if has_queues else one.policy
 
 
 def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
@@ -79,13 +101,12 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
             jobs = so_many(pods.stranded, "job")
             yield f"{where}, Pods of {jobs} that had started are left without a node, such as {pods.job}."
         else:
-            longest = duration_of_seconds(pods.max)
-            yield f"{where}, a Pod of {pods.job} waits {longest} for a node after the job's start."
+            wait = duration_of_seconds(pods.max)
+            yield f"{where}, a Pod of {pods.job} waits {wait} for a node after the job's start."
 
 
-def _table(
-    was: Recorded | None, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None
-) -> list[str]:
+def _table(plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None) -> list[str]:
+    was, met = plan.recorded, "unknown" if any(each.doubts for each in plan.enough) else "met"
     has_queues = any(run.queues for run in runs)
     columns = {
         "POLICY": True,
@@ -108,7 +129,7 @@ def _table(
             "NODES": run.nodes,
             "GPU USE": "-" if run.gpu_use is None else f"{run.gpu_use:.0%}",
             "PREEMPTIONS": run.preemptions,
-            "GOAL": "met" if goal is not None and goal.is_met_by(run) else "missed",
+            "GOAL": None if goal is None else met if goal.is_met_by(run) else _missed(goal, run),
         }
         rows += _rows(run, cells, by)
     headers = [name for name, is_shown in columns.items() if is_shown]
@@ -116,6 +137,10 @@ def _table(
     return align(
         [headers, *([str(row.get(name, blank[n])) for name in headers] for n, row in enumerate(rows))]
     )
+
+
+def _missed(goal: Goal, run: Run) -> str:
+    return "missed elsewhere" if isinstance(run, GoalRun) and goal.is_met_by(run.counted) else "missed"
 
 
 def _rows(whole: Run | Recorded, cells: dict[str, object], by: str | None) -> Iterator[dict[str, object]]:
@@ -135,15 +160,13 @@ def _figures(of: Run | Recorded | GroupWaits) -> dict[str, object]:
 
 
 def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool) -> str:
-    def under(one: Run | Enough) -> str:
-        return f"{one.policy} and {queues_of(one.queues)}" if has_queues else one.policy
-
+    under = partial(_under, has_queues=has_queues)
     if not plan.complete:
         return "The plan was interrupted. These are the runs that had ended."
     if goal is not None:
         within = go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
         found = "; ".join(
-            f"under {under(each)}, {_enough(each.nodes, plan.runs[-1].nodes)}" for each in plan.enough
+            f"under {under(each)}, {_enough(each, plan.runs[-1].nodes)}" for each in plan.enough
         )
         return f"For a {goal.figure} wait within {within}: {found}."
     ranked = sorted(
@@ -157,8 +180,11 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
     return f"{said}; under {under(worst)} with {worst.nodes}, {_outcome(worst)}."
 
 
-def _enough(nodes: int | None, most: int) -> str:
-    if nodes is None:
+def _enough(answer: Enough, most: int) -> str:
+    if answer.doubts:
+        need = "" if answer.estimate is None else f" (the runs alone need {so_many(answer.estimate, 'node')})"
+        return f"ganger cannot tell how many nodes it takes{need}"
+    if (nodes := answer.nodes) is None:
         return f"no number of nodes is enough (up to {most} were tried)"
     fewer = f" and {nodes - 1} {number_of(nodes - 1, 'is', 'are')} not" if nodes else ""
     return f"{so_many(nodes, 'node')} {number_of(nodes, 'is', 'are')} enough{fewer}"

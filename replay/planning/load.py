@@ -152,6 +152,8 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     nodes: tuple[Node, ...]
     templates: tuple[Template, ...]
     jobs: tuple[Job, ...]
+    has_made_nodes: bool = False
+    """Whether `nodes` are those of `--node`, whose labels are not known."""
     is_recorded: bool = False
     left_out: dict[str, int] = {}
     left_out_without_gpus: dict[str, int] = {}

@@ -44,6 +44,7 @@ def with_nodes_like(load: Load, has: Mapping[str, str], most: int | None = None)
                 changes[LATEST if pods.run_us is None else job.submitted_us + pods.run_us] -= amount
         peak = max(accumulate(changes[at] for at in sorted(changes)), default=0)
         count = max(count, -(-peak // max(of_node, 1)))
+    load = replace(load, has_made_nodes=True)
     allocatable = {**without_limits(requests.values()), **has}
     names = (f"node-{number:05}" for number in range(count if most is None else min(count, max(most, 1))))
     return replace(

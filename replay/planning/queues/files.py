@@ -1,22 +1,23 @@
-"""A file of Kueue's objects, which replace those of the same name in a load."""
+"""A file or folder of Kueue's objects, which replace those of the same name in a load."""
 
-import re
-from collections.abc import Mapping
-from contextlib import suppress
+from collections import Counter
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
-import yaml
 from msgspec.structs import replace
 
 from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.go_types import as_plain
-from ganger.domain.admission.documents import Document, read_documents
+from ganger.domain.admission.documents import Document
+from ganger.domain.kube.wording import named, so_many
 from ganger.domain.log.envelope import canonical
 from ganger.live.jobs.manifests import Section
 from ganger.live.queues.kueue import queues
 from ganger.live.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.replay.planning.load import CannotPlan, Load, QueueChange
+from ganger.replay.planning.queues.configuration import Configuration
+from ganger.replay.planning.queues.documents import QueueDocuments
+from ganger.replay.planning.queues.flavor_nodes import stranded_job
 from ganger.replay.planning.queues.kueue_rules import rule_faults, schema_faults
 from ganger.replay.planning.queues.limits import never_admitted
 
@@ -27,17 +28,28 @@ _READERS: Final = {
     "ResourceFlavor": queues.read_flavor,
 }
 _KINDS: Final = (*_READERS, "Namespace", "Configuration")
+_CONFIG_GROUP: Final = f"config.{KUEUE_GROUP}"
+_SKIPPED: Final = {
+    "AdmissionCheck": "checks pass at once",
+    "MultiKueueCluster": "a run has one cluster",
+    "MultiKueueConfig": "a run has one cluster",
+    "ProvisioningRequestConfig": "a run has no autoscaler",
+    "Topology": "the scheduler places the Pods",
+    "Workload": "jobs come from the store or trace",
+    "WorkloadPriorityClass": "jobs keep their priorities",
+}
+"""Kueue's other kinds, and why a run does not need them. Source: Kueue 0.19, config/components/crd/bases."""
 
 
 def without_queues(load: Load) -> Load:
     return replace(load, queues=(), fair_sharing=False)
 
 
-def with_queues(load: Load, path: Path) -> Load:
-    """`load` with the objects in `path` for its whole time. Raises CannotPlan or BadRequest for a bad file.
+def with_queues(load: Load, path: Path) -> tuple[Load, list[str]]:
+    """`load` with the objects in `path` for its whole time, and notes on what was not used.
 
-    A job that can never be admitted is a fault of the file, unless the load's own queues refuse it, too.
-    Of Kueue's Configuration, only the presence of fair sharing counts.
+    Raises CannotPlan or BadRequest for a bad file. A job that can never be admitted, or whose flavors have no
+    nodes, is a fault of the file, unless the load's own queues have that fault, too.
     """
     if all(job.workload is None for job in load.jobs):
         raise CannotPlan(f"--queues {path} would change nothing: no job is in a queue of Kueue")
@@ -46,33 +58,42 @@ def with_queues(load: Load, path: Path) -> Load:
     kept = (each for each in load.queues if (each.kind, each.key) not in file.objects)
     changes = sorted((*kept, *given), key=lambda each: each.at_us)
     file.check_flavors({each.key for each in changes if each.kind == "ResourceFlavor" and each.manifest})
-    fair_sharing = load.fair_sharing if file.fair_sharing is None else file.fair_sharing
-    changed = replace(load, queues=tuple(changes), fair_sharing=fair_sharing)
+    changed = replace(load, queues=tuple(changes))
+    if file.configuration is not None:
+        changed = file.configuration.applied_to(changed)
     if hopeless := never_admitted(changed):
         file.check_jobs(load, {n: hopeless[n] for n in sorted(hopeless.keys() - never_admitted(load).keys())})
-    return changed
+    if (stranded := stranded_job(changed)) and not stranded_job(load):
+        number, flavor, reason = stranded
+        place = file.place_of(("ResourceFlavor", flavor), "spec.nodeLabels")
+        raise CannotPlan(f"{place}: the job {load.jobs[number].name} can never start: {reason}")
+    return changed, list(file.notes())
 
 
 class _QueueFile:
-    """`objects` are valid, and by kind and key. `fair_sharing` is None without a Configuration."""
+    """`objects` are valid, and by kind and key."""
 
     def __init__(self, path: Path) -> None:
-        try:
-            self._text = path.read_bytes()
-        except OSError as error:
-            raise CannotPlan(f"--queues {path}: {error.strerror}") from error
-        self._documents = [
-            replace(each, value=as_plain(each.value)) for each in read_documents(self._text, str(path))
-        ]
-        if not self._documents:
-            raise CannotPlan(f"no objects found in {path}")
+        self._read = QueueDocuments(path)
         self.objects: dict[tuple[str, str], Document] = {}
-        self.fair_sharing: bool | None = None
-        for document in self._documents:
+        self.configuration: Configuration | None = None
+        self._configured_by: Document | None = None
+        self._skipped = Counter[str]()
+        for document in self._read.documents:
             try:
                 self._add(document)
             except ValueError as error:
                 raise self.refusal(document, str(error)) from error
+        if not self.objects and self.configuration is None:
+            kinds = f"{', '.join(_KINDS[:-1])} or {_KINDS[-1]}"
+            raise CannotPlan(f"--queues {path} has no {kinds}, only {self._skipped_kinds()}")
+
+    def notes(self) -> Iterator[str]:
+        if self._skipped:
+            yield f"skipped {self._skipped_kinds()}"
+        if self._read.unread:
+            yield f"skipped files that are no manifests: {named(self._read.unread)}"
+        yield from self.configuration.notes() if self.configuration else ()
 
     def check_flavors(self, known: set[str]) -> None:
         """Kueue takes a queue whose flavor does not exist, but admits nothing to it."""
@@ -81,7 +102,8 @@ class _QueueFile:
                 for index, flavor in enumerate(group.each("flavors")):
                     if (name := flavor.text("name")) not in known:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
-                        rule = "neither this file nor the store or trace has such a ResourceFlavor"
+                        rule = "neither this file nor the store or trace has such a ResourceFlavor; "
+                        rule += "if another file has it, give the folder of both"
                         raise self.refusal(document, str(faults.not_found(field, name, rule)))
 
     def check_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
@@ -89,29 +111,46 @@ class _QueueFile:
         for number, reason in hopeless.items():
             others = f" and {len(hopeless) - 1} more" if len(hopeless) > 1 else ""
             problem = f"the job {load.jobs[number].name}{others} can never be admitted: {reason}"
-            named = (one for (kind, key), one in self.objects.items() if f"{kind} {key} " in f"{reason} ")
-            document = next(named, self._documents[0])
-            raise CannotPlan(f"{document.source}, line {self._line(document, '')}: {problem}")
+            if "has no quota for" in reason:
+                problem += "; add a quota, or a Configuration with resources.excludeResourcePrefixes"
+            keys = ((kind, key) for kind, key in self.objects if f"{kind} {key} " in f"{reason} ")
+            raise CannotPlan(f"{self.place_of(next(keys, ('', '')))}: {problem}")
+
+    def place_of(self, key: tuple[str, str], field: str = "") -> str:
+        """That of the object with this kind and key, or else of the first document."""
+        return self._read.place(self.objects.get(key, self._read.documents[0]), field)
 
     def refusal(self, document: Document, problem: str) -> CannotPlan:
         """`problem` can begin with the path of a field, whose line is then named."""
         metadata = document.value.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         what = f"{document.value.get('kind')} {name}: " if name else ""
-        line = self._line(document, problem.partition(": ")[0])
-        return CannotPlan(f"{document.source}, line {line}: {what}{problem}")
+        return CannotPlan(f"{self._read.place(document, problem.partition(': ')[0])}: {what}{problem}")
 
     def _add(self, document: Document) -> None:
         manifest = document.value
-        kind, version = manifest.get("kind", ""), manifest.get("apiVersion", "")
+        kind, version = str(manifest.get("kind", "")), manifest.get("apiVersion", "")
+        group = str(version).rpartition("/")[0]
+        # Other projects have kinds of these names, too. Without a group, it is Kueue's with a wrong version.
+        is_ours = group in (KUEUE_GROUP, _CONFIG_GROUP) or (
+            kind in _KINDS and (not group or "kueue" in group)
+        )
+        if kind in _SKIPPED or not is_ours:
+            self._skipped[kind] += 1
+            return
         if kind not in _KINDS:
-            raise ValueError(faults.not_supported("kind", kind, _KINDS))
-        group = f"config.{KUEUE_GROUP}" if kind == "Configuration" else KUEUE_GROUP
+            raise ValueError(faults.not_supported("kind", kind, (*_KINDS, *_SKIPPED)))
+        group = _CONFIG_GROUP if kind == "Configuration" else KUEUE_GROUP
         versions = ["v1"] if kind == "Namespace" else [f"{group}/{each}" for each in KUEUE_VERSIONS]
         if version not in versions:
             raise ValueError(faults.not_supported("apiVersion", version, versions))
         if kind == "Configuration":
-            self.fair_sharing = _shares_fairly(manifest)
+            first = self._configured_by = self._configured_by or document
+            if first.value != manifest:
+                raise ValueError(
+                    f"there is another Configuration in {self._read.place(first)}; Kueue has only one"
+                )
+            self.configuration = Configuration(manifest)
             return
         for fault in schema_faults(manifest):
             raise ValueError(fault)
@@ -123,32 +162,20 @@ class _QueueFile:
             _READERS[kind](Section(manifest))
         for fault in rule_faults(kind, manifest.get("spec", {})):
             raise ValueError(fault)
-        if self.objects.setdefault((kind, key), document) is not document:
-            raise ValueError(faults.duplicate("metadata.name", key))
+        first = self.objects.setdefault((kind, key), document)
+        if _meaning(first) != _meaning(document):
+            raise ValueError(
+                f"{faults.duplicate('metadata.name', key)}: it differs in {self._read.place(first)}"
+            )
 
-    def _line(self, document: Document, field: str) -> int:
-        """That of `field`, or of the nearest field above it that is there."""
-        line, neighbours = document.line, [each for each in self._documents if each.index == document.index]
-        with suppress(yaml.YAMLError, LookupError):  # also JSON that is no YAML has the line of its document
-            node = list(yaml.compose_all(self._text.replace(b"\t", b" "), yaml.SafeLoader))[
-                document.index - 1
-            ]
-            steps = re.findall(r"\w+", field)
-            if any(key.value == "items" for key, _ in node.value):
-                steps = ["items", str([each is document for each in neighbours].index(True)), *steps]
-            for step in steps:
-                if isinstance(node, yaml.MappingNode):
-                    start, node = {key.value: (key, value) for key, value in node.value}[step]
-                elif isinstance(node, yaml.SequenceNode) and step.isdigit():
-                    start = node = node.value[int(step)]
-                else:
-                    break
-                line = start.start_mark.line + 1
-        return line
+    def _skipped_kinds(self) -> str:
+        return ", ".join(
+            (f"{count} {kind}" if kind else f"{so_many(count, 'document')} without a kind")
+            + (f" ({_SKIPPED[kind]})" if kind in _SKIPPED else "")
+            for kind, count in sorted(self._skipped.items())
+        )
 
 
-def _shares_fairly(configuration: Mapping[str, Any]) -> bool:
-    """v1beta1 has a switch. In v1beta2, the presence of the field is enough."""
-    sharing = Section(configuration).at("fairSharing").fields
-    is_old = configuration["apiVersion"].endswith("v1beta1")
-    return sharing.get("enable") is True if is_old else "fairSharing" in configuration
+def _meaning(document: Document) -> object:
+    """Files of several teams often repeat a flavor. Such copies are one object."""
+    return document.value.get("spec", {}), document.value["metadata"].get("labels", {})

@@ -76,10 +76,11 @@ def schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
         },
     }
     whole = {"apiVersion": str, "kind": str, "metadata!": _METADATA, "spec": spec, "status": object}
-    return _faults(manifest, whole, "")
+    return faults_against(manifest, whole, "")
 
 
-def _faults(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
+def faults_against(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
+    """Those of `value`, which is at `path`, against a schema."""
     wanted = type(schema) if isinstance(schema, dict | list) else schema if isinstance(schema, type) else str
     if wanted is not object and type(value) is not wanted:
         yield faults.invalid(path, value, f"must be {_TYPES[wanted]}")
@@ -92,10 +93,10 @@ def _faults(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
             if f"{name}!" in schema and value.get(name, []) == []:
                 yield faults.required(inside + name)
             elif name in value:
-                yield from _faults(value[name], each, inside + name)
+                yield from faults_against(value[name], each, inside + name)
     elif isinstance(schema, list):
         for index, each in enumerate(value):
-            yield from _faults(each, schema[0], f"{path}[{index}]")
+            yield from faults_against(each, schema[0], f"{path}[{index}]")
     elif isinstance(schema, tuple):
         yield from [] if value in schema else [faults.not_supported(path, value, schema)]
     elif not isinstance(schema, type):

@@ -2,12 +2,14 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
 from ganger.domain.kube.wording import named, so_many
 from ganger.replay.planning.load import Load
 from ganger.replay.planning.queues.files import with_queues, without_queues
+from ganger.replay.planning.queues.flavor_nodes import flavor_notes, on_made_nodes
 from ganger.replay.planning.queues.limits import never_admitted
 from ganger.replay.planning.queues.objects import objects_over_time
 
@@ -21,24 +23,25 @@ def own_queues(load: Load) -> str | None:
 
 
 def queue_sets(load: Load, asked: Sequence[str], note: Callable[[str], None]) -> dict[str | None, Load]:
-    """The load with each set, which is `asked` for as a file, "none" or "recorded". None names no queues.
+    """The load with each set, which is `asked` for as a path, "none" or "recorded". None names no queues.
 
     A file goes by its name, or by its path where the name could mean another set.
     """
     taken = Counter([_NONE, RECORDED, *(Path(each).name for each in set(asked))])
     loads: dict[str | None, Load] = {}
+    of_files: dict[str | None, list[str]] = {}
     for each in dict.fromkeys(asked):
         if each == _NONE:
             loads[None] = without_queues(load)
         elif each == RECORDED:
             loads[own_queues(load)] = load
         else:
-            name = Path(each).name if taken[Path(each).name] == 1 else each
-            loads[name] = with_queues(load, Path(each))
+            name = (Path(each).name if taken[Path(each).name] == 1 else "") or each
+            loads[name], of_files[name] = with_queues(load, Path(each))
     for label, changed in loads.items():
-        for sentence in _notes(changed, load) if changed.queues else ():
+        for sentence in chain(of_files.get(label, ()), _notes(changed, load) if changed.queues else ()):
             note(f"queues {label}: {sentence}")
-    return loads
+    return {label: on_made_nodes(changed) for label, changed in loads.items()}
 
 
 def _notes(load: Load, own: Load) -> Iterator[str]:
@@ -46,6 +49,7 @@ def _notes(load: Load, own: Load) -> Iterator[str]:
     for reason, count in Counter(hopeless.values()).items():
         job = next(load.jobs[number].name for number in hopeless if hopeless[number] == reason)
         yield f"{so_many(count, 'job')} can never start, such as {job}: {reason}"
+    yield from flavor_notes(load)
     if load is own:
         return
     *_, (_, objects) = objects_over_time(load)
