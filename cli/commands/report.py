@@ -4,6 +4,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import note, print_json
+from ganger.cli.job_tables import PointsToPlan
 from ganger.cli.moments import WindowEdge
 from ganger.cli.open_cluster import may_keep_caches
 from ganger.cli.settings import Settings, pass_settings
@@ -13,7 +14,7 @@ from ganger.cli.text.report import report_csv, report_lines
 from ganger.queries.report.totals import GROUPINGS, GroupBy
 
 
-@click.command()
+@click.command(cls=PointsToPlan)
 @click.option("--since", type=WindowEdge(), help="Start at this time, age (30d) or position.")
 @click.option("--until", type=WindowEdge(), help="End just before this time, age or position.")
 @click.option(
