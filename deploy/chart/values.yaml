@@ -17,7 +17,7 @@ store:
   existingSecret: "" # the name of a Secret with the key `url`
   url: "" # the chart makes the Secret ganger-store of it; restart the Pods after a change
 
-retain: 30d # older events are deleted; "" keeps all
+retain: 90d # older events are deleted; "" keeps all. A report on last month needs at least 62d.
 
 # How the scheduler decides. docs/schedule.md has the rules.
 policy:

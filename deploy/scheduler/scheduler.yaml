@@ -48,7 +48,7 @@ spec:
           args:
             - schedule
             - --policy=gpu
-            - --retain=30d
+            - --retain=90d
             - --metrics-host=0.0.0.0
             - --metrics-port=8471
           env:
