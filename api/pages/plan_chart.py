@@ -6,17 +6,21 @@ Near zero it is linear.
 
 from collections.abc import Sequence
 from math import log1p
+from textwrap import wrap
 from typing import Final, NamedTuple
 
 from ganger.api.pages.templating import part
 from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
 from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.planning.goal import Goal
 from ganger.replay.planning.plan import Plan
 from ganger.replay.planning.run import Run
+from ganger.replay.planning.verdict import Enough
 
 _TITLES: Final = {"mean": "mean", "p95": "p95", "max": "longest", "gpu_weighted": "GPU-weighted"}
 _LINEAR_S: Final = 5
+_NOTE_WIDTH: Final = 110
 _MARKS: Final = {
     0: "0s",
     10: "10s",
@@ -37,6 +41,7 @@ class Line(NamedTuple):
     name: str
     runs: list[Run]
     enough: int | None
+    verdict: str = ""
 
 
 class Point(NamedTuple):
@@ -60,6 +65,7 @@ class Panel(NamedTuple):
 
 def plan_chart(plan: Plan, goal: Goal | None) -> str:
     """`plan` must have a run."""
+    whole, plan = plan, plan.of_counted_jobs()
     fewest, most = plan.runs[0].nodes, plan.runs[-1].nodes
     left, right = (fewest, most) if fewest < most else (fewest - 1, most + 1)
     step = next(
@@ -76,20 +82,38 @@ def plan_chart(plan: Plan, goal: Goal | None) -> str:
     for run in plan.runs:
         series.setdefault((run.policy, run.queues), []).append(run)
     answers = {(each.policy, each.queues): each.nodes for each in plan.enough}
+    verdicts = {(each.policy, each.queues): _verdict(each) for each in plan.enough}
     has_queues = any(run.queues for run in plan.runs)
     lines = [
         Line(
             f"{policy}, queues: {queues or 'none'}" if has_queues else policy,
             runs,
             answers.get((policy, queues)),
+            verdicts.get((policy, queues), ""),
         )
         for (policy, queues), runs in series.items()
     ]
     panels = [_panel(figure, lines, (left, right), goal) for figure in _TITLES]
     is_partial = not all(map(_is_whole, plan.runs))
+    sentences = [doubt.message for each in plan.enough for doubt in each.doubts]
+    if any(run.jobs != every.jobs for run, every in zip(plan.runs, whole.runs, strict=True)):
+        sentences.append("The waits are those of the jobs that the goal counts, not of all jobs.")
+    notes = [line for each in dict.fromkeys(sentences) for line in wrap(each, _NOTE_WIDTH)]
     return part(
-        "plan_chart.html", {"lines": lines, "panels": panels, "ticks": ticks, "is_partial": is_partial}
+        "plan_chart.html",
+        {"lines": lines, "notes": notes, "panels": panels, "ticks": ticks, "is_partial": is_partial},
     )
+
+
+def _verdict(answer: Enough) -> str:
+    if answer.doubts:
+        return "the number of nodes is unknown"
+    if answer.nodes is None:
+        others = "" if answer.estimate is None else ", since jobs on other nodes miss the goal"
+        return f"no number of nodes is enough{others}"
+    alone = answer.for_gpu_jobs_alone
+    fewer = "" if alone is None else f" ({alone} if the jobs without GPUs ran on other nodes)"
+    return f"◇ {so_many(answer.nodes, 'node')} {number_of(answer.nodes, 'is', 'are')} enough{fewer}"
 
 
 def _panel(figure: str, lines: Sequence[Line], nodes: tuple[int, int], goal: Goal | None) -> Panel:

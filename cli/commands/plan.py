@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
     from ganger.replay.planning.goal import Goal
     from ganger.replay.planning.load import Load
-    from ganger.replay.planning.plan import Plan, RunName
+    from ganger.replay.planning.plan import Plan, RunName, Unchanged
 
 
 class _GoalText(click.ParamType):
@@ -130,7 +130,7 @@ def command(
     from ganger.replay.planning.load import without_misfits
     from ganger.replay.planning.memory import within_free_memory
     from ganger.replay.planning.node_pool import pool_like, what_nodes_counts
-    from ganger.replay.planning.plan import Planner, RunName, Unchanged
+    from ganger.replay.planning.plan import Planner, RunName
 
     settings = _with_source(settings, trace, context, kubeconfig, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
@@ -138,12 +138,8 @@ def command(
     click.get_current_context().with_resource(within_free_memory())
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, own = _load(settings, trace, since, until, partial(_with_nodes, node=node, nodes=nodes, goal=goal))
-    load = without_misfits(load)
-    # The nodes of --node are not those on which the recorded waits arose.
-    unchanged = (
-        Unchanged(load, own or config_of_policy(KUBE_SCHEDULER)) if load.is_recorded and not node else None
-    )
-    load = load.sped_up(speedup)
+    as_it_was = without_misfits(load)
+    load = as_it_was.sped_up(speedup)
     pool = pool_like(load, like) if nodes or goal or like else tuple(range(len(load.nodes)))
     # The run with the nodes and the policy of the store shows the error of the model.
     same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
@@ -152,25 +148,24 @@ def command(
         load, queues, list(asked), same, nodes[0] if nodes and not same else len(pool)
     )
     goal = goal and goal._replace(in_each_group=by is not None)
-    is_complete = False
     with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
         planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue", goal=goal)
+        is_complete = False
         with suppress(KeyboardInterrupt):
             planner.run([baseline, *(RunName(*each, n) for each in series for n in nodes or (len(pool),))])
             if goal is not None:
-                planner.search(series, unchanged)
+                planner.search(series, _unchanged(as_it_was, own, has_own_nodes=node is None))
             is_complete = True
     plan = planner.plan(complete=is_complete)
     if output == "json":
         print_json(plan.as_json(with_groups=by is not None))
     else:
-        shown, is_as_it_was = nodes or (len(pool),), same is not None and speedup == 1
-        lines = plan_lines(plan, goal, baseline, shown, by=by, is_as_it_was=is_as_it_was)
+        lines = plan_lines(
+            plan, goal, baseline, nodes or (len(pool),), by=by, is_as_it_was=same is not None and speedup == 1
+        )
         print("\n".join([*lines, counted] if (counted := what_nodes_counts(load, pool)) else lines))
     if chart is not None and plan.runs:
         _draw(plan, goal, chart)
-    if goal is not None and load.is_recorded and unchanged is None:
-        note("The trace lists no nodes, so no run was checked against its recorded waits.")
     if not is_complete:
         raise KeyboardInterrupt
     if any(each.nodes is None for each in plan.enough):
@@ -190,6 +185,15 @@ def _with_source(
     _refuse_together({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
     _refuse_together({"a running cluster": settings.observed}, window)
     return settings
+
+
+def _unchanged(load: "Load", own: "SchedulerConfigured | None", *, has_own_nodes: bool) -> "Unchanged | None":
+    """What can be checked against the recorded waits. Only a store has its `own` configuration."""
+    from ganger.replay.planning.plan import Unchanged
+
+    if load.is_recorded and has_own_nodes:
+        return Unchanged(load, own or config_of_policy(KUBE_SCHEDULER))
+    return None
 
 
 def _draw(plan: "Plan", goal: "Goal | None", chart: Path) -> None:

@@ -68,7 +68,11 @@ def plan_lines(
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
     lines.append(
         f"Each run simulates {so_many(jobs, 'job')}{running}."
-        + (f" The table has the waits of the {counted} that the goal counts." if counted != str(jobs) else "")
+        + (
+            f" The table has the waits of those that the goal counts: {counted}."
+            if counted != str(jobs)
+            else ""
+        )
         + (f" Left out: {left_out}." if left_out else "")
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
@@ -182,8 +186,8 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
 
 def _enough(answer: Enough, most: int) -> str:
     if answer.doubts:
-        need = "" if answer.estimate is None else f" (the runs alone need {so_many(answer.estimate, 'node')})"
-        return f"ganger cannot tell how many nodes it takes{need}"
+        need = "" if answer.estimate is None else f" (the runs need {so_many(answer.estimate, 'node')})"
+        return f"the number of nodes is unknown{need}"
     if (nodes := answer.nodes) is None:
         return f"no number of nodes is enough (up to {most} were tried)"
     fewer = f" and {nodes - 1} {number_of(nodes - 1, 'is', 'are')} not" if nodes else ""

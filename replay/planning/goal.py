@@ -7,7 +7,9 @@ N - 1 is not. Which runs it asks for depends on their results alone, not on how 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from ganger.replay.planning.job_sets import GoalRun, SetWaits
 from ganger.replay.planning.run import Run
+from ganger.replay.planning.waits import WaitSeconds
 
 FIGURES: Final = ("mean", "p95", "max")
 
@@ -20,18 +22,24 @@ class Goal(NamedTuple):
     """Every job starts, none is stranded, and the `figure` of the waits is at most `seconds`.
 
     A goal for the longest wait also holds for each Pod that is owed a node (`pod_waits.py`).
+    In a GoalRun, it holds for the counted jobs and for those elsewhere, each on their own (`job_sets.py`).
     """
 
     figure: str
     seconds: float
     in_each_group: bool = False
 
-    def is_met_by(self, run: Run) -> bool:
+    def is_met_by(self, run: Run | SetWaits) -> bool:
+        if isinstance(run, GoalRun):
+            return self.is_met_by(run.counted) and self.is_met_by(run.elsewhere)
         pods = run.pod_waits
         if run.never_started or pods.stranded or (self.figure == "max" and pods.max > self.seconds):
             return False
         waits = (run.wait_seconds, *(each.wait_seconds for each in run.groups if self.in_each_group))
-        return all(getattr(each, self.figure) <= self.seconds for each in waits)
+        return all(self.figure_of(each) <= self.seconds for each in waits)
+
+    def figure_of(self, waits: WaitSeconds) -> float:
+        return float(getattr(waits, self.figure))
 
 
 def enough(met: Mapping[int, bool]) -> int | None:

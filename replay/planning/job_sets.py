@@ -1,0 +1,139 @@
+"""The sets of jobs that a goal judges apart, so that one set cannot hide the waits of another.
+
+The *counted* jobs are those for which the varied nodes are bought: the jobs with GPUs that can use them. If
+these nodes or all jobs have no GPUs, they are the jobs without GPUs that can use them. The jobs *elsewhere*
+can run only on other nodes, or have GPUs while the counted jobs have none. They must meet the goal, too.
+The remaining jobs have no GPUs. They use capacity in each run, but their waits decide nothing.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.gpus.cards import cards_of, gpu_amounts
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
+from ganger.domain.quota.stops import queue_of
+from ganger.domain.state.stored_manifests import read_node
+from ganger.replay.planning.load import Job, Load
+from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
+from ganger.replay.planning.queues.objects import objects_over_time
+from ganger.replay.planning.run import Run
+from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
+
+
+class JobSets(NamedTuple):
+    """Each set has indexes of `Load.jobs`."""
+
+    counted: tuple[int, ...]
+    elsewhere: tuple[int, ...]
+    without_gpus: tuple[int, ...]
+    counts_gpu_jobs: bool
+    """Whether the counted jobs are those with GPUs."""
+    nodes_have_gpus: bool
+
+
+class SetWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The figures of a Run, for one set of its jobs."""
+
+    jobs: int
+    never_started: int
+    wait_seconds: WaitSeconds
+    pod_waits: PodWaits = PodWaits()
+    groups: tuple[GroupWaits, ...] = ()
+
+
+class GoalRun(Run, frozen=True, kw_only=True, rename="camel"):
+    """A run of a plan with a goal."""
+
+    counted: SetWaits
+    elsewhere: SetWaits
+    without_gpus: SetWaits
+
+
+def job_sets(load: Load, pool: Sequence[int]) -> JobSets:
+    """`pool` has the indexes of the nodes whose number varies."""
+    nodes = [read_node(msgspec.Raw(load.nodes[each].manifest)) for each in pool]
+    can_use = [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_can_use(load, nodes))
+    have_gpus = list(load.have_gpus())
+    jobs = list(enumerate(zip(have_gpus, can_use, strict=True)))
+    nodes_have_gpus = cards_of(nodes[0].labels, nodes[0].allocatable).total > 0
+    nodes_have_gpus |= any(has and can for _, (has, can) in jobs)
+    any_gpu_job = any(have_gpus)
+    counts_gpu_jobs = nodes_have_gpus and any_gpu_job
+    counted, elsewhere, others = list[int](), list[int](), list[int]()
+    for number, (has, can) in jobs:
+        is_counted = can and has == counts_gpu_jobs
+        (counted if is_counted else elsewhere if has == any_gpu_job else others).append(number)
+    return JobSets(tuple(counted), tuple(elsewhere), tuple(others), counts_gpu_jobs, nodes_have_gpus)
+
+
+def _can_use(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
+    """Whether a Pod of each job could be on one of `nodes`. Of a job with GPUs, only Pods with GPUs count."""
+    shapes = load.shapes()
+    fits = {number: could_have(nodes[0], shape) for number, shape in shapes.items()}
+    with_gpus = {number for number, shape in shapes.items() if gpu_amounts(shape.requests)}
+    versions = [objects for _, objects in objects_over_time(load)] if load.queues else []
+
+    @cache
+    def has_flavors(namespace: str, local_queue: str, queue: str, template: int) -> bool:
+        asked = {name for name, _ in shapes[template].requests}
+        found = (_has_flavors(each, namespace, local_queue, queue, asked, nodes) for each in versions)
+        answers = [each for each in found if each is not None]
+        return any(answers) or not answers
+
+    def can_use(job: Job, template: int) -> bool:
+        if job.workload is None or not fits[template]:
+            return fits[template]
+        return has_flavors(job.namespace, job.workload.local_queue, job.queue, template)
+
+    for job in load.jobs:
+        templates = {each.template for each in (*job.pods, *job.later)}
+        yield any(can_use(job, each) for each in templates & with_gpus or templates)
+
+
+def _has_flavors(
+    objects: QuotaObjects,
+    namespace: str,
+    local_queue: str,
+    queue: str,
+    asked: set[str],
+    nodes: Sequence[NodeFacts],
+) -> bool | None:
+    """Whether a job's ClusterQueue has flavors of `nodes` for what is `asked`; None without a queue."""
+    workload = KueueWorkload(namespace=namespace, name="", queue=local_queue)
+    found = queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
+    if found is None:
+        return None
+    suitable = {
+        name
+        for name, flavor in objects.flavors.items()
+        if any(flavor.node_labels.items() <= node.labels.items() for node in nodes)
+    }
+    return all(suitable.intersection(each.flavors) for each in found.groups if asked & {*each.resources})
+
+
+def only(load: Load, numbers: Sequence[int]) -> Load:
+    """`load` with the jobs that have these indexes, which ascend."""
+    return replace(load, jobs=tuple(load.jobs[each] for each in numbers))
+
+
+def set_waits(
+    load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str, owed: OwedNodes | None = None
+) -> SetWaits:
+    """Of the jobs with these `numbers`. `waits` has the microseconds of those that started, by index."""
+    some = only(load, numbers)
+    own = {index: waits[number] for index, number in enumerate(numbers) if number in waits}
+    groups = groups_of(some, own, by)
+    names = [job.name for job in load.jobs]
+    return SetWaits(
+        jobs=sum(each.jobs for each in groups),
+        never_started=sum(each.never_started for each in groups),
+        wait_seconds=wait_seconds([(own[n], gpus) for n, gpus in enumerate(some.gpus()) if n in own]),
+        pod_waits=PodWaits() if owed is None else owed.waits(names, frozenset(numbers)),
+        groups=groups,
+    )

@@ -1,0 +1,73 @@
+"""Whether a run of the unchanged cluster is so far from the record that no verdict on a goal can rest on it.
+
+The run is *far* in any of three cases, each for the figure of the goal:
+
+1. A job never starts in the run, but it did start.
+2. The run meets the goal, but the record missed it. The model would then approve of what is known to fail.
+3. One wait is more than twice the other, and they differ by more than half the goal's limit. Against real
+   control planes, means were off by up to 28% and a p95 by a factor of 1.7 (docs/performance.md). So a
+   factor of 2 is more than the usual error, and a difference that is small beside the limit decides little.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.kube.wording import so_many
+from ganger.replay.planning.goal import Goal
+from ganger.replay.planning.job_sets import SetWaits, set_waits
+from ganger.replay.planning.load import Job, Load
+from ganger.replay.planning.waits import GroupWaits
+
+_FACTOR: Final = 2
+_NOISE_S: Final = 5
+"""Timestamps have whole seconds, and controllers take a few."""
+
+
+class Replayed(NamedTuple):
+    """The waits of the same jobs, as they were and in a run."""
+
+    real: SetWaits
+    ran: SetWaits
+
+
+def replayed(load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str) -> Replayed:
+    """Of the jobs with these `numbers`, which have these `waits` in a run.
+
+    Of a job that never started, the record tells only that it waited up to some time. So its wait in the run
+    counts only up to that time, too.
+    """
+    real, ran = dict[int, int](), dict[int, int]()
+    for number in numbers:
+        job = load.jobs[number]
+        if job.waited_us is not None:
+            real[number] = job.waited_us
+            ran.update({number: waits[number]} if number in waits else {})
+        elif not job.is_in_place and (at_least := _waited_in_vain(load, job)) > 0:
+            real[number], ran[number] = at_least, min(waits.get(number, at_least), at_least)
+    return Replayed(set_waits(load, list(real), real, by), set_waits(load, list(real), ran, by))
+
+
+def _waited_in_vain(load: Load, job: Job) -> int:
+    """In microseconds; 0 if that is not known."""
+    return 0 if load.end_us is None else load.end_us - max(job.submitted_us, load.begin_us) + job.delay_us
+
+
+def why_far(goal: Goal, one: Replayed) -> str | None:
+    """How the run differs, as a clause; None if it is not far from the record."""
+    if never := one.ran.never_started:
+        return f"it never starts {so_many(never, 'job')} that did start"
+    rows: list[tuple[str, SetWaits | GroupWaits, SetWaits | GroupWaits]] = [("", *one)]
+    if goal.in_each_group:
+        pairs = zip(one.real.groups, one.ran.groups, strict=True)
+        rows += ((f" in {real.name}", real, ran) for real, ran in pairs)
+    for where, *both in rows:
+        real, ran = (goal.figure_of(each.wait_seconds) for each in both)
+        differs = max(real, ran) > _FACTOR * min(real, ran) and abs(real - ran) > max(
+            goal.seconds / 2, _NOISE_S
+        )
+        if differs or ran <= goal.seconds < real:
+            waits = f"the {goal.figure} wait{where} is {duration_of_seconds(ran)}"
+            missed = ", which misses the goal" if ran <= goal.seconds < real else ""
+            return f"{waits} in the run, but it was {duration_of_seconds(real)}{missed}"
+    return None

@@ -1,0 +1,110 @@
+"""The answer to a goal: a number of nodes only if the runs can know it, and else the reasons why not."""
+
+from collections.abc import Iterable, Iterator
+from typing import Literal
+
+import msgspec
+
+from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.replay.planning.goal import Goal
+from ganger.replay.planning.job_sets import GoalRun, JobSets, SetWaits
+from ganger.replay.planning.load import Load
+from ganger.replay.planning.model_error import Replayed, why_far
+
+
+class Doubt(msgspec.Struct, frozen=True):
+    """A reason why the runs cannot tell how many nodes are enough. `message` is a sentence."""
+
+    cause: Literal["leftOut", "farFromRecord"]
+    message: str
+
+
+class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
+    """So many `nodes` meet the goal, and one fewer does not; None if no number does, or with `doubts`.
+
+    `estimate` stands in for None: what the runs found despite the doubts, or for the counted jobs alone.
+    `for_gpu_jobs_alone` is the smaller number that would do if there were no jobs without GPUs.
+    `notes` are sentences on the jobs that are not counted.
+    """
+
+    policy: str
+    nodes: int | None
+    queues: str | None = None
+    estimate: int | None = None
+    for_gpu_jobs_alone: int | None = None
+    doubts: tuple[Doubt, ...] = ()
+    notes: tuple[str, ...] = ()
+
+    @property
+    def found(self) -> int | None:
+        """Where the search ended, whether or not that is an answer."""
+        return self.estimate if self.nodes is None else self.nodes
+
+
+def doubts_of(goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replayed]) -> tuple[Doubt, ...]:
+    """`unchanged` compares a run of the unchanged cluster with the record, for each set that is judged."""
+    harmless = load.left_out_without_gpus if sets.counts_gpu_jobs else {}
+    left_out = {why: n for why, count in load.left_out.items() if (n := count - harmless.get(why, 0)) > 0}
+    doubts = []
+    if count := sum(left_out.values()):
+        jobs = so_many(count, "job") + (" that may need GPUs" if sets.counts_gpu_jobs else "")
+        reasons = "; ".join(f"{each} {why}" for why, each in left_out.items())
+        doubts.append(Doubt("leftOut", f"The runs leave out {jobs}: {reasons}."))
+    if far := next(filter(None, (why_far(goal, each) for each in unchanged)), None):
+        doubts.append(
+            Doubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
+        )
+    return tuple(doubts)
+
+
+def notes_of(
+    goal: Goal, sets: JobSets, run: GoalRun, *, for_counted: int | None, alone: int | None
+) -> Iterator[str]:
+    """On `run`, the one at which the search ended. `for_counted` nodes are what the counted jobs need.
+
+    `alone` is what the jobs with GPUs would need without the others, if that is less.
+    """
+    if sets.nodes_have_gpus and not sets.counts_gpu_jobs:
+        yield "No job in the runs has GPUs, so the goal counts jobs without GPUs on nodes with GPUs."
+    elif not sets.counted:
+        yield "No job that the goal counts can use this kind of node."
+    if not goal.is_met_by(run.elsewhere):
+        need = (
+            "" if for_counted is None else f" The jobs that can use it need {so_many(for_counted, 'node')}."
+        )
+        yield (
+            f"Jobs that cannot use this kind of node miss the goal: {_miss(goal, run.elsewhere)}. "
+            f"Vary their nodes with --like.{need}"
+        )
+    elif for_counted is not None and for_counted < run.nodes:
+        yield (
+            f"The jobs that can use this kind of node need {so_many(for_counted, 'node')}. "
+            "The further nodes make room for jobs that can run only on other kinds."
+        )
+    if sets.without_gpus:
+        jobs = f"{so_many(len(sets.without_gpus), 'job')} without GPUs"
+        note = f"The goal does not count the waits of {jobs}."
+        if not goal.is_met_by(run.without_gpus):
+            note += f" With {so_many(run.nodes, 'node')}, {_miss(goal, run.without_gpus)}."
+        yield note
+    if alone is not None:
+        yield (
+            "Jobs without GPUs take capacity from jobs with GPUs. "
+            f"If they ran on other nodes, the runs would need {so_many(alone, 'node')}, not {run.nodes}."
+        )
+
+
+def _miss(goal: Goal, waits: SetWaits) -> str:
+    """How these jobs miss the goal, as a clause."""
+    pods = waits.pod_waits
+    if never := waits.never_started:
+        return f"{never} of these jobs never {number_of(never, 'starts', 'start')}"
+    if pods.stranded:
+        return f"Pods of {so_many(pods.stranded, 'job')} are left without a node, such as {pods.job}"
+    rows = [("", waits.wait_seconds)]
+    rows += ((f" in {each.name}", each.wait_seconds) for each in waits.groups if goal.in_each_group)
+    for where, figures in rows:
+        if (wait := goal.figure_of(figures)) > goal.seconds:
+            return f"their {goal.figure} wait{where} is {duration_of_seconds(wait)}"
+    return f"a Pod of {pods.job} waits {duration_of_seconds(pods.max)} for a node"

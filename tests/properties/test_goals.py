@@ -1,0 +1,57 @@
+"""A goal is called met only if it is met for the jobs with GPUs, whatever other jobs there are."""
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.replay.planning.goal import FIGURES, Goal
+from support.questions.goals import TraceJob, answer, load_of, run_with
+from support.suite.rounds import rounds
+
+GOALS = st.builds(Goal, st.sampled_from(FIGURES), st.sampled_from([0, 30, 150]))
+WAITING = st.builds(
+    TraceJob,
+    cpus=st.just(1),
+    wait_s=st.none(),
+    submit_s=st.integers(0, 2),
+    duration_s=st.sampled_from([100, 200]),
+    gpus=st.sampled_from([4, 8]),
+    model=st.just("H100"),
+)
+ANY_JOB = st.builds(
+    TraceJob,
+    cpus=st.just(1),
+    wait_s=st.none(),
+    submit_s=st.integers(0, 2),
+    duration_s=st.sampled_from([100, 200, 200, 200, None]),
+    gpus=st.sampled_from([4, 8, 8, 8, 9]),
+    model=st.sampled_from(["H100", "A100", ""]),
+)
+
+
+def never_waiting(count, **fields):
+    return [TraceJob(submit_s=1000 + 2 * number, duration_s=1, **fields) for number in range(count)]
+
+
+@settings(max_examples=rounds(15, ci=150), deadline=None)
+@given(
+    st.lists(WAITING, min_size=1, max_size=4),
+    st.sampled_from([{"gpus": 0}, {"gpus": 1, "model": "A100"}]),
+    st.sampled_from([1, 60]),
+    GOALS,
+)
+def test_jobs_that_need_no_such_node_and_never_wait_change_no_answer(jobs, others, count, goal):
+    more = load_of([*jobs, *never_waiting(count, **others)])
+    assert answer(more, goal).nodes == answer(load_of(jobs), goal).nodes
+
+
+@settings(max_examples=rounds(25, ci=250), deadline=None)
+@given(WAITING, st.lists(ANY_JOB, max_size=4), st.sampled_from([0, 60]), GOALS)
+def test_with_enough_nodes_all_gpu_jobs_of_the_input_meet_the_goal(first, others, without_gpus, goal):
+    jobs = [first, *others]
+    load = load_of([*jobs, *never_waiting(without_gpus, gpus=0)])
+    if (found := answer(load, goal)).nodes is None:
+        assert found.doubts or found.notes, "it says why"
+        return
+    (of_gpus,) = (each for each in run_with(load, found.nodes).groups if each.name == "with-gpus")
+    assert (of_gpus.jobs, of_gpus.never_started) == (len(jobs), 0)
+    assert getattr(of_gpus.wait_seconds, goal.figure) <= goal.seconds

@@ -1,0 +1,70 @@
+"""Which jobs a goal counts, and when a run is far from the record."""
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import canonical
+from ganger.replay.planning.goal import Goal
+from ganger.replay.planning.job_sets import job_sets
+from ganger.replay.planning.load import QueueChange, Workload
+from ganger.replay.planning.model_error import replayed, why_far
+from ganger.replay.planning.node_pool import pool_like
+from ganger.replay.simulating.trace_jobs import GPU_MODEL
+from support.questions.goals import TraceJob, load_of
+
+MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gpus=0)]
+
+
+@pytest.mark.parametrize(
+    ("jobs", "like", "expected"),
+    [
+        pytest.param(MIXED, "h100", ((0, 2), (1,), (3,)), id="nodes with GPUs"),
+        pytest.param(MIXED, "plain", ((3,), (0, 1, 2), ()), id="nodes without GPUs"),
+        pytest.param(MIXED[3:], "h100", ((0,), (), ()), id="no job has GPUs"),
+        pytest.param(MIXED[1::2], "h100", ((), (0,), (1,)), id="no GPU job can use the nodes"),
+    ],
+)
+def test_the_sets_of_jobs(jobs, like, expected):
+    load = load_of(jobs)
+    assert job_sets(load, pool_like(load, like))[:3] == expected
+
+
+def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
+    def change(kind, name, spec):
+        manifest = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": kind, "metadata": {"name": name}}
+        return QueueChange(0, kind, name, canonical({**manifest, "spec": spec}))
+
+    queues, jobs, load = [], [], load_of([TraceJob()] * 2)
+    for job, name in zip(load.jobs, ("a100", "h100"), strict=True):
+        flavor = {"name": name, "resources": [{"name": "nvidia.com/gpu", "nominalQuota": 8}]}
+        group = {"coveredResources": ["nvidia.com/gpu"], "flavors": [flavor]}
+        queues.append(change("ResourceFlavor", name, {"nodeLabels": {GPU_MODEL: name.upper()}}))
+        queues.append(change("ClusterQueue", name, {"namespaceSelector": {}, "resourceGroups": [group]}))
+        jobs.append(replace(job, queue=name, workload=Workload()))
+    load = replace(load, jobs=tuple(jobs), queues=tuple(queues))
+    assert job_sets(load, pool_like(load, "h100"))[:2] == ((1,), (0,))
+
+
+@pytest.mark.parametrize(
+    ("real", "ran", "limit", "is_far"),
+    [
+        pytest.param(600, 400, 60, False, id="both miss, within the factor"),
+        pytest.param(600, 200, 60, True, id="too short by more than the factor"),
+        pytest.param(200, 600, 60, True, id="too long by more than the factor"),
+        pytest.param(20, 0, 60, False, id="small beside the limit"),
+        pytest.param(40, 0, 60, True, id="large beside the limit"),
+        pytest.param(0, 3, 0, False, id="a few seconds"),
+        pytest.param(61, 59, 60, True, id="only the run meets the goal"),
+        pytest.param(59, 61, 60, False, id="only the record meets the goal"),
+        pytest.param(0, None, 60, True, id="never starts in the run"),
+        pytest.param(None, 0, 60, True, id="still waits, but starts at once in the run"),
+        pytest.param(None, 9000, 60, False, id="still waits, and starts after the record in the run"),
+        pytest.param(None, None, 60, False, id="never starts in either"),
+    ],
+)
+def test_far_from_the_record(real, ran, limit, is_far):
+    load = load_of([TraceJob(wait_s=real)])
+    load = replace(load, end_us=load.begin_us + 1000 * SECOND)
+    compared = replayed(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
+    assert (why_far(Goal("p95", limit), compared) is not None) == is_far
