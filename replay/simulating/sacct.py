@@ -264,6 +264,7 @@ def _joined(job: Job, component: Job) -> Job:
     )
 
 
+@lru_cache(maxsize=1024)
 def _dashed(text: str) -> str:
     """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`."""
     return "-".join(re.findall("[a-z0-9]+", text.lower()))[:63].rstrip("-")

@@ -14,7 +14,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Final
 
-from ganger.domain.gpus.cards import CARD, Gpus, mig_share, rounded_up
+from ganger.domain.gpus.cards import CARD, Gpus, Share, mig_share, rounded_up
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.replay.simulating.trace_tables import Seconds
@@ -75,14 +75,20 @@ class GpuTally:
 
     def _slices(self, kind: str, count: int) -> tuple[int, Gpus] | None:
         """`count`, and what so many devices of this type are. None if they count as whole GPUs."""
-        name = kind.lower()
-        share = mig_share(name, model=re.sub(r"\dg\.\d+gb|mig|nvidia|[-_.]", "", name))
-        if share is not None and share.known:
+        if (share := _share_of_type(kind)) is not None:
             self._profiles.add(kind)
             return count, share.of(count)
-        if _LIKE_A_SLICE.search(name):
+        if _LIKE_A_SLICE.search(kind.lower()):
             self._doubts[f"{_GPU}:{kind}, {_UNKNOWN}: each is counted as a whole GPU"] += 1
         return None
+
+
+@lru_cache(maxsize=1024)
+def _share_of_type(kind: str) -> Share | None:
+    """None unless it is a MIG slice of a known size. What the type has beside the profile is the model."""
+    name = kind.lower()
+    share = mig_share(name, model=re.sub(r"\dg\.\d+gb|mig|nvidia|[-_.]", "", name))
+    return share if share is not None and share.known else None
 
 
 def _jobs_have(count: int) -> str:
