@@ -15,9 +15,11 @@ from prometheus_client.core import GaugeMetricFamily, HistogramMetricFamily, Met
 from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
+from ganger.domain.gpus.cards import Gpus, as_number
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import CURRENT
 from ganger.queries.report.rows import JobRow, Period
+from ganger.queries.report.shared_claims import with_claims_divided
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -36,7 +38,7 @@ _MOST_EVENTS: Final = 50_000
 class _Gpus(NamedTuple):
     """`allocated` and `waiting` have the namespaces whose jobs have or want GPUs."""
 
-    allocatable: int
+    allocatable: Gpus
     allocated: Counter[str]
     waiting: Counter[str]
 
@@ -58,7 +60,7 @@ class GpuUsage:
         self.waits = _Waits()
         self._log, self._position = cluster.log, cluster.position
         self._tracker: JobTracker | None = None
-        self._allocatable = 0
+        self._on_nodes: dict[str, Gpus] = {}
         self._counted: dict[str, _JobKey] = {}
         """The open rows whose wait is not to be counted again, by their ids."""
 
@@ -78,7 +80,7 @@ class GpuUsage:
         if log is not self._log or head - after > _MOST_EVENTS:  # it is another log if the store went back
             after = head
         if self._tracker is None or (log, after) != (self._log, self._position):
-            self._tracker, self._allocatable = JobTracker(self.cluster, self.cluster.state_at(after)), 0
+            self._tracker, self._on_nodes = JobTracker(self.cluster, self.cluster.state_at(after)), {}
             rows, known = self._tracker.open_rows(), set(self._counted.values())
             self._counted = {
                 row.id: _key_of(row) for row in rows if row.started is not None or _key_of(row) in known
@@ -89,9 +91,10 @@ class GpuUsage:
         (closed, steps), rows = self._tracker.take_closed(), self._tracker.open_rows()
         self._count([*closed, *rows])
         self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}
-        self._allocatable = steps[-1].gpus if steps else self._allocatable
-        gpus = _Gpus(self._allocatable, Counter(), Counter())
-        for row in rows:
+        on_nodes = self._on_nodes | {step.node: step.gpus for step in steps}
+        self._on_nodes = {node: gpus for node, gpus in on_nodes.items() if gpus}
+        gpus = _Gpus(sum(on_nodes.values()), Counter(), Counter())
+        for row in with_claims_divided(rows):
             allocated, waiting = _gpus_now(row.allocated), _gpus_now(row.waiting)
             if allocated or waiting:
                 gpus.allocated[row.namespace] += allocated
@@ -113,7 +116,7 @@ def _key_of(row: JobRow) -> _JobKey:
     return row.kind, row.namespace, row.name, row.created
 
 
-def _gpus_now(periods: Iterable[Period]) -> int:
+def _gpus_now(periods: Iterable[Period]) -> Gpus:
     return sum(period.gpus for period in periods if period.end is None)
 
 
@@ -136,11 +139,11 @@ class GpuMetrics(Collector):
             name, gpus, (counts, sum_us) = usage.cluster.log.stream, usage.gpus, usage.waits
             waits.add_metric([name], list(zip(limits, accumulate(counts), strict=True)), sum_us / SECOND)
             if gpus is not None:
-                allocatable.add_metric([name], gpus.allocatable)
+                allocatable.add_metric([name], as_number(gpus.allocatable))
                 for family, by_namespace in ((allocated, gpus.allocated), (waiting, gpus.waiting)):
                     shown: Counter[str] = Counter()
                     for namespace, count in by_namespace.items():
                         shown[namespace if self._is_named(name, namespace) else ""] += count
                     for namespace, count in sorted(shown.items()):
-                        family.add_metric([name, namespace], count)
+                        family.add_metric([name, namespace], as_number(count))
         yield from (allocatable, allocated, waiting, waits)

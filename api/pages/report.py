@@ -22,14 +22,15 @@ from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import table_of
 from ganger.api.queries import state_in, time
 from ganger.api.routers.report import ONLY_SEEN
+from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339, rfc3339_micro, without_zeros
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import gpu_figure, gpu_noun
 from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of, wait_parts
+from ganger.queries.report.report import report_of
 from ganger.queries.report.rows import JobRow
 from ganger.queries.report.summary import percent, summary_of
-from ganger.queries.report.totals import GROUPINGS, GroupBy, Report
+from ganger.queries.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, check_grouping, label_in
 from ganger.queries.times.moments import FORMS, is_moment, written_in_utc
 from ganger.queries.times.time_window import TimeWindow, until_now
 from ganger.worker.cluster import Cluster
@@ -39,12 +40,13 @@ _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 
 
 
 class _Query(BaseModel):
-    """The table leaves out the first `after` groups. An empty field of the form is as none."""
+    """The table leaves out the first `after` groups. `label` overrides `by`. An empty field is as none."""
 
     at: At = None
     since: At = None
     until: At = None
     by: GroupBy = "namespace"
+    label: str = ""
     namespace: str = ""
     sort: str = ""
     after: int = Field(0, ge=0)
@@ -68,12 +70,14 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
     if until is None and query.at and (since is None or since < now):
         until = now
     given = {name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))}
-    page.chosen |= given
-    page.repeat(since=query.since or "", until=query.until or "", by=query.by)
+    by = BY_LABEL + query.label.strip() if query.label else query.by
+    check_grouping(by)
+    page.chosen |= given | ({"by": by} if query.label else {})
+    page.repeat(since=query.since or "", until=query.until or "", by=by)
 
     sees = cache(query.namespace.__eq__ if query.namespace else access.sees)  # the route's rule checks it
     projection = projection_of(cluster, since, until)
-    found = report_of(projection, since=since, until=until, by=query.by, is_shown=sees)
+    found = report_of(projection, since=since, until=until, by=by, is_shown=sees)
     window = range(EARLIEST if since is None else since, LATEST if until is None else until)
     begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
     jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]
@@ -87,8 +91,12 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
         figures=list(_figures(found)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
         longest=_longest(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
-        as_json=[(f"by {each}", page.now.api("/report", **asked, by=each)) for each in GROUPINGS],
-        **table_of(found, query.by, query.sort, query.after, page),
+        as_json=[
+            (f"by {each}", page.now.api("/report", **asked, by=each))
+            for each in dict.fromkeys((*GROUPINGS, by))
+        ],
+        label=label_in(by) or "",
+        **table_of(found, by, query.sort, query.after, page),
     )
 
 
@@ -131,13 +139,14 @@ def _figures(found: Report) -> Iterator[KeyFigure]:
 def _longest(jobs: Sequence[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
     """The axis is as long as these waits. None if no job waited."""
     rows, ends = [], []
-    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(wait_parts(each, logged.end))):
-        if wait := sum(wait_parts(job, logged.end)):
+    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(each.life.wait(logged.end))):
+        if wait := sum(job.life.wait(logged.end)):
             periods = [Period("waits", job.created, job.ended if job.started is None else job.started)]
             if job.started is not None:
                 stopped = next((each for each in job.preempted if each > job.started), job.ended)
                 periods.append(Period("runs", job.started, stopped))
-            note = f"{so_many(job.gpus, 'GPU')}, {duration_of_seconds(wait / SECOND)}"
+            gpus = as_number(job.gpus)
+            note = f"{gpu_figure(gpus)} {gpu_noun(gpus)}, {duration_of_seconds(wait / SECOND)}"
             rows.append(
                 BarRow(f"{job.namespace}/{job.name}", _while_waiting(job, logged, links), note, periods)
             )
@@ -155,7 +164,7 @@ def _while_waiting(job: JobRow, logged: TimeWindow, links: Links) -> str:
     and a record sees each change a little later.
     """
     subject = f"{job.kind}/{job.namespace}/{job.name}"
-    edges = (max(each, logged.begin) for each in accumulate((job.created, *wait_parts(job, logged.end))))
+    edges = (max(each, logged.begin) for each in accumulate((job.created, *job.life.wait(logged.end))))
     length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
     if not length:  # a saved cluster has one moment
         return links.of(subject) if job.started is None and job.ended is None else ""

@@ -29,6 +29,7 @@ def _mean_of(part: str, group: ReportGroup) -> float:
 _PARTS: Final = ("queue", "scheduling", "startup")
 _COLUMNS: Final[Mapping[str, _Column]] = {
     "gpuHours": _Column("GPU-hours", attrgetter("gpu_hours"), readable_hours),
+    "allocatable": _Column("allocatable", lambda group: group.allocatable_gpu_hours or 0, readable_hours),
     "jobs": _Column("jobs", attrgetter("jobs")),
     "notStarted": _Column("not started", attrgetter("not_started")),
     "preemptions": _Column("preemptions", attrgetter("preemptions")),
@@ -56,7 +57,8 @@ class _Row(NamedTuple):
 def table_of(report: Report, by: GroupBy, sort: str, after: int, page: PageFrame) -> dict[str, object]:
     """The values for `report.html`. Raises BadRequest."""
     groups: Sequence[ReportGroup] = report.groups
-    columns = {name: each for name, each in _COLUMNS.items() if by != "job" or name not in _OF_SEVERAL}
+    left_out = () if by == "model" else ("allocatable", *(_OF_SEVERAL if by == "job" else ()))
+    columns = {name: each for name, each in _COLUMNS.items() if name not in left_out}
     sort = sort or ("name" if by == "size" else "gpuHours")
     column, is_reversed = sort.removeprefix("-"), sort.startswith("-")
     if column in _COLUMNS:

@@ -15,7 +15,7 @@ from ganger.api.routers.overview import Only
 from ganger.api.schemas import answers
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of
-from ganger.queries.report.totals import GroupBy, Report
+from ganger.queries.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
 from ganger.queries.times.moments import FORMS
 
 ONLY_SEEN: Final = "The report has only the namespaces in which you may list Pods."
@@ -31,10 +31,11 @@ def report(
     served: Existing,
     since: Edge = None,
     until: Edge = None,
-    by: Annotated[GroupBy, Query(description="what a group is")] = "namespace",
+    by: Annotated[GroupBy, Query(description=f"what a group is: {ALL_GROUPINGS}")] = "namespace",
     namespace: Only = None,
 ) -> Response:
     """Which jobs had the GPUs in a window of time, how long jobs waited, and how many GPUs were idle."""
+    check_grouping(by)
     access, cluster = access_of(request), served.cluster
     first, last = time(cluster, "since", since), time(cluster, "until", until)
     is_shown = access.sees if namespace is None else namespace.__eq__  # the route's rule has checked that one

@@ -20,7 +20,7 @@ from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.job_names import hint_of_others, naming
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
 from ganger.queries.report.summary import summary_of
-from ganger.queries.report.totals import GroupBy
+from ganger.queries.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
 
@@ -191,7 +191,7 @@ class Tools:
         namespace: Within = None,
         since: At = None,
         until: At = None,
-        by: GroupBy = "namespace",
+        by: Annotated[GroupBy, Field(description=f"{ALL_GROUPINGS}.")] = "namespace",
         offset: Offset = 0,
         max_kb: MostKb = MOST_KB,
     ) -> Annotated[CallToolResult, results.ReportAnswer]:

@@ -11,14 +11,25 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedPeriod
 from ganger.cli.text.report import report_csv, report_lines
-from ganger.queries.report.totals import GROUPINGS, GroupBy
+from ganger.queries.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
+
+
+class _Grouping(click.Choice[str]):
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        if fault := grouping_fault(value):
+            self.fail(f"{value!r} {fault}", param, ctx)
+        return value
 
 
 @click.command(cls=PointsToPlan)
 @click.option("--since", type=WindowEdge(), help="Start at this time, age (30d) or position.")
 @click.option("--until", type=WindowEdge(), help="End just before this time, age or position.")
 @click.option(
-    "--by", type=click.Choice(GROUPINGS), default="namespace", show_default=True, help="What a row is."
+    "--by",
+    type=_Grouping((*GROUPINGS, f"{BY_LABEL}KEY")),
+    default="namespace",
+    show_default=True,
+    help="What a row is.",
 )
 @click.option("-n", "--namespace", type=options.NamespaceName(), help="Only this namespace. Default: all.")
 @options.output_option("json", "csv")
@@ -39,6 +50,7 @@ def command(
     JOBS are those created in the window. A wait is from the creation of a job to its first start, and has
     three parts: IN QUEUE until the job is admitted or resumed, SCHEDULING until its Pods have nodes, and
     STARTUP until they run. GPU-HOURS are what Pods on nodes requested in the window, also for older jobs.
+    A GPU is a card: a slice or a fraction counts with its share.
     """
     only = namespace if options.is_given("namespace") else None  # not that of the kubeconfig's context
     with open_questions(settings, server, writable=server is None and may_keep_caches(settings)) as questions:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
-from typing import Self, get_args
+from typing import Self
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import read_configuration, read_manifests
@@ -19,7 +19,7 @@ from ganger.cli.targets import AskedName, AskedPeriod, parse_named
 from ganger.domain.log.events import PAYLOADS
 from ganger.live.api_server.opening import is_unknown_word
 from ganger.queries.past.log_pages import LogPage
-from ganger.queries.report.totals import GroupBy, Report
+from ganger.queries.report.totals import GroupBy, Report, grouping_fault
 from ganger.queries.story.items import StoryPage
 from ganger.queries.times.moments import span_of
 from ganger.queries.why.answer.explanation import LEVELS, Explanation
@@ -105,7 +105,8 @@ class OpenedCluster:
         until: When | None = None,
     ) -> Report:
         """The GPU-hours and waits of all jobs, or of those in `namespace`. `rows()` has them as a table."""
-        _check_choice("by", by, get_args(GroupBy))
+        if fault := grouping_fault(by):
+            raise CannotDo(f"by: {by!r} {fault}")
         with self._asking() as questions:
             return questions.report(_period(since, until, may_be_future=True), by=by, namespace=namespace)
 

@@ -6,12 +6,14 @@ from io import StringIO
 from textwrap import wrap
 from typing import Final
 
+from msgspec import UNSET
 from msgspec.structs import astuple
 
 from ganger.cli.console import align, one_line
 from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.kube.wording import gpu_figure
 from ganger.queries.report.summary import percent, readable_hours, summary_of
-from ganger.queries.report.totals import GROUP_COLUMNS, JOB_COLUMNS, GroupBy, Report, ReportGroup
+from ganger.queries.report.totals import GroupBy, Report, ReportGroup, columns_of, label_in
 
 _WIDTH: Final = 110
 _WAITS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
@@ -28,7 +30,8 @@ def report_lines(report: Report, by: GroupBy) -> Iterator[str]:
     if report.groups and by == "job":
         yield from (*align([(*_OF_JOB, *_PARTS), *map(_job_row, report.groups)]), "")
     elif report.groups:
-        header = ("GPUS PER JOB" if by == "size" else by.upper(), *_OF_GROUP)
+        name = "GPUS PER JOB" if by == "size" else (label_in(by) or by).upper()
+        header = name, *_OF_GROUP, *(("ALLOCATABLE",) if by == "model" else ())
         yield from (*align([header, *map(_group_row, (*report.groups, report.total))]), "")
     for sentence in summary_of(report):
         yield from wrap(sentence, _WIDTH, break_on_hyphens=False)
@@ -39,7 +42,8 @@ def _group_row(group: ReportGroup) -> Sequence[str]:
     parts = astuple(group.wait_hours)
     lengths = (duration_of_seconds(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
     shares = (percent(each, sum(parts)) for each in parts)
-    return group.name, *counts, readable_hours(group.gpu_hours), *lengths, *shares
+    offered = () if group.allocatable_gpu_hours is UNSET else (readable_hours(group.allocatable_gpu_hours),)
+    return one_line(group.name), *counts, readable_hours(group.gpu_hours), *lengths, *shares, *offered
 
 
 def _job_row(job: ReportGroup) -> Sequence[str]:
@@ -49,9 +53,10 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
         if job.ended
         else ("started" if job.started else "waiting")
     )
+    gpus = gpu_figure(job.exact_gpus or job.gpus or 0)
     waits = job.wait_seconds.max, *(hours * 3600 for hours in astuple(job.wait_hours))
     return (
-        *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", job.gpus, job.created, state)),
+        *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, job.created, state)),
         str(job.preemptions) if job.jobs else "-",
         readable_hours(job.gpu_hours),
         *(duration_of_seconds(each) if job.jobs else "-" for each in waits),
@@ -62,7 +67,7 @@ def report_csv(report: Report, by: GroupBy) -> str:
     """A line for each group. There is none for the total, so that a column can be summed."""
     text = StringIO()
     writer = csv.writer(text, lineterminator="\n")
-    writer.writerow((*GROUP_COLUMNS, *(JOB_COLUMNS if by == "job" else ())))
+    writer.writerow(columns_of(by))
     writer.writerows(map(_cell, row.values()) for row in report.rows())
     return text.getvalue().removesuffix("\n")
 

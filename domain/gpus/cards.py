@@ -83,6 +83,13 @@ class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=T
         """A resource that the node does not offer counts by its name alone."""
         return dict(self.shares).get(resource) or _share(resource, {}, {}, named)
 
+    def by_resource(self) -> dict[str, Gpus]:
+        """Empty unless several resources each stand for other GPUs, as the profiles of MIG do."""
+        shares = dict(self.shares)
+        gpus = {name: shares[name].of(amount) for name, amount in self.offers if name in shares}
+        gpus = {name: each for name, each in gpus.items() if each}
+        return gpus if len(gpus) > 1 and sum(gpus.values()) == self.total else {}
+
     def gpus_in(self, amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> Gpus:
         """What a Pod with these requests has on this node."""
         return sum(self.share(name, named).of(amount) for name, amount in gpu_amounts(amounts, named))

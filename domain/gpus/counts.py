@@ -60,7 +60,8 @@ class GpuCounts:
         self._state = state
         self._cards: dict[str, Cards] = {}
         self._devices: dict[str, list[GpuDevice]] = {}
-        self._divided: frozenset[str] | None = None
+        self._divided: set[str] = set()
+        self._unchecked: set[str] | None = None
         self._plain: dict[tuple[SchedulingSpec, Cards | None, GpuFraction | None, bool], PodGpus] = {}
         self._requested: dict[tuple[DeviceRequest, str | None], Gpus] = {}
 
@@ -69,7 +70,9 @@ class GpuCounts:
         for node in nodes:
             self._cards.pop(node, None)
             self._devices.pop(node, None)
-        self._divided, self._plain, self._requested = None, {}, {}
+            if self._unchecked is not None:
+                self._unchecked.add(node)
+        self._plain, self._requested = {}, {}
 
     def of_node(self, node: str) -> Cards:
         """A device plugin and a DRA driver that run on one node offer the same cards."""
@@ -170,11 +173,12 @@ class GpuCounts:
         counted = [_on(cards, requests, fraction, need, named) for cards in kinds or (ANY_NODE,)]
         return replace(max(counted, key=lambda each: each.own), model="")
 
-    def _divided_resources(self) -> frozenset[str]:
-        """Those whose share of a card depends on the node."""
-        if self._divided is None:
-            shares = {each for node in self._state.node_records for each in self.of_node(node).shares}
-            self._divided = frozenset(name for name, share in shares if share != ANY_NODE.share(name))
+    def _divided_resources(self) -> set[str]:
+        """At least those whose share of a card depends on the node."""
+        nodes = self._state.node_records if self._unchecked is None else self._unchecked
+        shares = {each for node in nodes for each in self.of_node(node).shares}
+        self._divided.update(name for name, share in shares if share != ANY_NODE.share(name))
+        self._unchecked = set()
         return self._divided
 
     def _nodes_for(self, need: Need) -> Iterator[str]:

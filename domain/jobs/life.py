@@ -66,6 +66,13 @@ class Life(msgspec.Struct, array_like=True, gc=False):
             if (field := _FIRST_TIME.get(self.stage)) and getattr(self, field) is None:
                 setattr(self, field, at)
 
+    def take_back(self, stage: Stage) -> None:
+        """It turns out that the job has never reached `stage`."""
+        self.stage = self.stage if self.stage is Stage.ENDED else min(self.stage, Stage(stage - 1))
+        for each, field in _FIRST_TIME.items():
+            if each >= stage:
+                setattr(self, field, None)
+
     def in_order(self) -> "Life":
         """A copy whose times ascend. Objects have only whole seconds, and a log can learn of a step late."""
         created, admitted, bound, started = self.created, self.admitted, self.bound, self.started

@@ -72,6 +72,8 @@ class NodeDeleted(Deleted, frozen=True):
 class PodAdded(Fact, frozen=True, kw_only=True):
     """A Pod was created, pending or already bound to `node`."""
 
+    finished: int | None = None
+    """When the last container ended, in microseconds. Only a record of a real cluster has it."""
     group: str | None = None
     """The key of the Pod's PodGroup, if it has a group."""
     key: str
@@ -89,6 +91,8 @@ class PodUpdated(Fact, frozen=True, kw_only=True):
 
     deletion: Deletion | None = None
     """Set if the deletion of the Pod began."""
+    finished: int | None = None
+    """When the last container ended, in microseconds. Only a record of a real cluster has it."""
     group: str | None = None
     """The key of the Pod's PodGroup, if it has a group."""
     key: str

@@ -11,8 +11,7 @@ from ganger.domain.state.objects import Rack
 from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
 from ganger.live.observing.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
 from ganger.live.observing.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
-
-_SCHEDULER = "kai-scheduler"
+from ganger.live.reporters.kai import KAI_SCHEDULER
 
 
 class _KaiTopology(Kept):
@@ -65,7 +64,7 @@ class Kai(Adapter):
 
     system = "KAI"
     kinds = frozenset({("scheduling.run.ai", "PodGroup")})
-    schedulers = frozenset({_SCHEDULER})
+    schedulers = frozenset({KAI_SCHEDULER})
     has_queues = True
     requests_in = (FRACTION, MEMORY)
     topology_aliases = "Topology"
@@ -93,9 +92,9 @@ class Kai(Adapter):
         """That a gang has fewer Pods than its minimum: no condition does. And how often it was tried."""
         match event.about.kind, event.reason:
             case "PodGroup", "NotReady":
-                return verdict_of(event, EVENT, _SCHEDULER)
+                return verdict_of(event, EVENT, KAI_SCHEDULER)
             case "PodGroup", "Unschedulable":
-                return how_often(event, SCHEDULED, _SCHEDULER)
+                return how_often(event, SCHEDULED, KAI_SCHEDULER)
             case _:
                 return None
 
@@ -123,9 +122,9 @@ def _verdicts(status: _KaiStatus) -> Iterator[Verdict]:
     conditions = status.scheduling_conditions
     newest = max(conditions, key=lambda each: each.last_transition_time or "", default=None)
     if newest is None:
-        yield Verdict(SCHEDULED, "Unknown", "", "", _SCHEDULER)
+        yield Verdict(SCHEDULED, "Unknown", "", "", KAI_SCHEDULER)
         return
-    verdict = verdict_in(newest, _SCHEDULER)
+    verdict = verdict_in(newest, KAI_SCHEDULER)
     yield verdict._replace(
         condition=SCHEDULED,
         status="False" if newest.status == "True" else "True",

@@ -77,6 +77,7 @@ from ganger.live.observing.observed_manifests import (
 )
 from ganger.live.observing.observed_pods import EncodedPod, status_of
 from ganger.live.observing.observed_waits import ObservedWaits
+from ganger.live.observing.pod_ends import finished_at
 from ganger.live.observing.resized_pods import with_counted_requests
 from ganger.live.observing.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.read_kinds.event_slots import is_kept
@@ -255,7 +256,9 @@ class Observer:
         if wait is not None and known is not None:  # before the manifest that removes its gates
             yield self._wait_changed(key, wait)
         if now != known:
-            yield from _pod_changes(key, known, now, body, wait)
+            has_just_ended = node and phase in TERMINAL_PHASES and (known is None or known.phase != phase)
+            finished = finished_at(seen.object) if has_just_ended else None
+            yield from _pod_changes(key, known, now, body, wait, finished)
             self._known[POD.name, key] = now
         yield from self._gangs.put_pod(key, pod, group)
         if verdicts:
@@ -462,24 +465,28 @@ class Observer:
 
 
 def _pod_changes(
-    key: str, known: Known | None, now: Known, body: msgspec.Raw | None, wait: Wait | None
+    key: str,
+    known: Known | None,
+    now: Known,
+    body: msgspec.Raw | None,
+    wait: Wait | None,
+    finished: int | None,
 ) -> list[Payload]:
     """The events from `known` to `now`; `body` is the manifest, if that has changed."""
     group, node = now.group, now.node
     if known is None:
         assert body is not None, "a new Pod has a manifest"
-        return [PodAdded(key=key, group=group, node=node, object=body, wait=wait)]
+        return [PodAdded(key=key, group=group, node=node, object=body, wait=wait, finished=finished)]
     if body is not None:
-        return [PodUpdated(key=key, group=group, node=node, object=body)]
+        return [PodUpdated(key=key, group=group, node=node, object=body, finished=finished)]
     changes: list[Payload] = []
     if known.group != group:
         changes.append(PodUpdated(key=key, group=group, node=known.node))
     if node is not None and known.node is None:
         changes.append(PodPlaced(pod=key, uid=now.uid, group=group, node=node))
     if (known.phase, known.start_time) != (now.phase, now.start_time):
-        changes.append(
-            PodUpdated(key=key, group=group, node=node, status=status_of(now.phase, now.start_time))
-        )
+        status = status_of(now.phase, now.start_time)
+        changes.append(PodUpdated(key=key, group=group, node=node, status=status, finished=finished))
     return changes
 
 

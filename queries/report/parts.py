@@ -1,10 +1,7 @@
-"""What a job consists of: its Pods, and its parts, which are its groups and objects such as a Job.
-
-All times follow one rule, that of `Seen.when`.
-"""
+"""The parts of a job, beside its Pods: its groups, and objects such as a Job."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
@@ -13,82 +10,49 @@ from zlib import crc32
 import msgspec
 
 from ganger.domain.creation.defaults import with_defaults
-from ganger.domain.kube.gpu_names import gpu_devices_in
-from ganger.domain.kube.resources import amounts_of, effective_requests
-from ganger.domain.kube.times import SECOND
-from ganger.domain.state.objects import Pod
+from ganger.domain.errors import CorruptLog
+from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.counts import GpuCounts, PodGpus, total_of
+from ganger.domain.gpus.fractions import fraction_in
+from ganger.domain.gpus.needs import Need
+from ganger.domain.kube.resources import amounts_of
+from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import moment
+from ganger.domain.state.stored_manifests import moment, read_template
+from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.owners import Maker
 from ganger.live.jobs.reader import JobReader, Progress
-from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.live.jobs.readers.batch import BatchJobReader
 from ganger.live.observing.kept_objects import KeptPodSpec
 from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.live.read_kinds.policies import LIMIT_RANGE
+from ganger.queries.report.pod_life import Seen
 
 QUEUED_KINDS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
 """A log has each of these objects twice under one key: as it was read, and as a group."""
 
-UNREADABLE: Final = (ValueError, msgspec.DecodeError)
+UNREADABLE: Final = (ValueError, msgspec.DecodeError, CorruptLog)
 """What reading an object raises if it is not what its kind says."""
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _TELLS_MORE: Final = re.compile(rb'"type":"(?!Suspended)|"ready":')
-_ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 
 
-class Seen(NamedTuple):
-    """The log saw a change `at` a time. That is late if the object's own time is over `slack` earlier."""
+class TemplateGpus(NamedTuple):
+    state: State
+    counts: GpuCounts
 
-    at: int
-    slack: int = 2 * SECOND
-
-    def when(self, own: int | None) -> int:
-        """The log's time is finer than an object's whole seconds, but is wrong for a list or after a gap."""
-        return own if own is not None and own < self.at - self.slack else self.at
-
-
-GATED, PENDING, ON_NODE, SUCCEEDED, OVER = STAGES = range(5)
-"""Of a Pod. One that is OVER has failed, or is being deleted without a node."""
-
-
-class PodLife(msgspec.Struct, array_like=True, gc=False):
-    """A Pod. `preempted` is when it became a victim. It `is_leaving` if it failed or is being deleted."""
-
-    maker: Maker
-    created: int
-    group: str | None = None
-    stage: int = OVER
-    gpus: int = 0
-    bound: int | None = None
-    started: int | None = None
-    preempted: int | None = None
-    is_leaving: bool = False
-    released: int | None = None
-
-    def read(self, pod: Pod, seen: Seen) -> None:
-        """A `startTime` tells when the kubelet took the Pod. It dates the start if the log missed that."""
-        phase, own = pod.phase, pod.started_us
-        self.is_leaving = phase == "Failed" or pod.deletion is not None
-        if pod.node is None:
-            self.bound = None
-            waits = GATED if _ADMISSION_GATE in pod.spec.gates else PENDING
-            self.stage = OVER if self.is_leaving or pod.terminal else waits
-            return
-        self.stage = _ENDED.get(phase, ON_NODE)
-        if self.started is not None:
-            return
-        has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
-        if self.bound is None or self.bound == seen.at:
-            taken = seen.when(pod.created_us if own is None and has_run and self.bound is None else own)
-            self.bound = max(self.created, min(taken, pod.condition.since) if pod.condition else taken)
-            self.started = max(self.bound, taken) if has_run else None
-        elif has_run:
-            self.started = seen.at if phase == "Running" else max(self.bound, own or 0)
-
-
-_ENDED: Final = {"Succeeded": SUCCEEDED, "Failed": OVER}
+    def of(self, holder: Mapping[str, Any], template: Mapping[str, Any] | None) -> PodGpus:
+        """Of one Pod of a `template` in the object `holder`. Raises one of UNREADABLE."""
+        namespace, template = holder["metadata"].get("namespace") or "", template or {}
+        if self.state.read_objects.get(LIMIT_RANGE.name):  # their defaults can request GPUs
+            msgspec.convert(template.get("spec") or {}, KeptPodSpec)
+            template = as_created(self.state, namespace, template)
+        spec = _spec_in(msgspec.json.encode(template.get("spec") or {}))
+        fraction = fraction_in((template.get("metadata") or {}).get("annotations"))
+        return self.counts.of_spec(namespace, spec, fraction)
 
 
 class Part(msgspec.Struct, array_like=True, gc=False):
@@ -96,7 +60,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
 
     It `holds` its job while it is suspended or not admitted; `admitted` is when that last ended, 0 if never.
     It `is_top` if it is the job itself. The creation of one that `is_standing` does not begin a wait: it is a
-    CronJob, a service that is older than the log, or wants no Pod. `ran` is a time at which it had started.
+    service that is older than the log, or is scaled to zero. `ran` is a time at which it had started.
+    `asks` and `labels` are those of its templates.
     """
 
     maker: Maker
@@ -106,7 +71,9 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     is_standing: bool = False
     pods: int = 0
     needs: int = 0
-    gpus: int = 0
+    gpus: Gpus = 0
+    asks: tuple[Need, ...] = ()
+    labels: dict[str, str] = {}
     holds: bool = False
     is_inactive: bool = False
     admitted: int = 0
@@ -131,8 +98,10 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         before, self.digest = self.digest, crc32(_decode_spec(found.body).spec)
         return before != self.digest or _TELLS_MORE.search(found.body) is not None
 
-    def read_job(self, state: State, reader: JobReader, manifest: Mapping[str, Any], seen: Seen) -> None:
-        """Read the object of a job. Raises one of UNREADABLE."""
+    def read_job(
+        self, gpus: TemplateGpus, reader: JobReader, manifest: Mapping[str, Any], seen: Seen
+    ) -> bool:
+        """Read the object of a job; whether it was just scaled to zero. Raises one of UNREADABLE."""
         facts = reader.facts(manifest)
         end = facts.succeeded or facts.failed
         self.ended = None if end is None else self.ended or seen.when(end.since or None)
@@ -140,25 +109,31 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         if self.ran is None and (facts.succeeded or (facts.manager and facts.says(Progress.RUNS))):
             self.ran = moment(status.start_time, self.created)
         self.local_queue = (manifest["metadata"].get("labels") or {}).get(_QUEUE_LABEL, "")
-        if isinstance(reader, CronJobReader):
-            self.is_standing = True  # its Jobs tell the rest
-            return
         self.hold(bool(facts.suspended) and reader.can_be_queued, seen, status.since("Suspended", "False"))
         if end is not None:
             if self.pods:
-                return
+                return False
             facts = reader.facts({**manifest, "status": {}})  # what it wanted
         roles = reader.reserved(manifest, facts) if self.holds else facts.roles
-        self.pods = sum(role.number for role in facts.roles)
+        self._ask((role.number, gpus.of(manifest, role.template)) for role in roles)
+        self.labels = _labels_of(roles[0].template) if roles else {}
+        had_pods, self.pods = self.pods, sum(role.number for role in facts.roles)
         self.needs = facts.minimum or 0
-        self.gpus = sum(role.number * _gpus(state, role.template) for role in roles)
         self.is_standing |= bool(facts.zero)
+        return bool(facts.zero and had_pods and not self.pods)
 
-    def read_group(self, state: State, spec: Mapping[str, Any]) -> None:
+    def read_group(self, gpus: TemplateGpus, manifest: Mapping[str, Any]) -> None:
         """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
+        spec = manifest["spec"]
         with suppress(*UNREADABLE):  # the Pods then tell the GPUs
-            summed = gpu_devices_in(amounts_of(spec.get("requests") or {}).items())
-            self.gpus = summed + sum(each["number"] * _gpus(state, each) for each in spec.get("podSets", ()))
+            summed = gpus.counts.of_amounts(amounts_of(spec.get("requests") or {}))
+            sets = ((each["number"], gpus.of(manifest, each)) for each in spec.get("podSets", ()))
+            self._ask([(1, summed), *sets])
+
+    def _ask(self, pods: Iterable[tuple[int, PodGpus]]) -> None:
+        pods = list(pods)
+        self.gpus = total_of(pods)
+        self.asks = tuple(each.need for number, each in pods if number and each.need is not None)
 
     def read_queued(self, kind: str, found: ReadObject, seen: Seen) -> list[int]:
         """Read an object of one of the QUEUED_KINDS; the times of the preemptions that are news."""
@@ -166,7 +141,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         spec, status = queued.spec, queued.status
         if kind != KUEUE_WORKLOAD.name:
             self.queue = spec.queue or "default"
-            self.hold(kind == VOLCANO_POD_GROUP.name and status.phase in ("", "Pending"), seen)
+            if kind == VOLCANO_POD_GROUP.name:  # KAI tells in its verdicts whether a Queue holds a job
+                self.hold(status.phase in ("", "Pending"), seen)
             return []
         admitted, evicted, finished = map(status.since, ("Admitted", "Evicted", "Finished"))
         self.local_queue, self.is_inactive = spec.queue_name, not spec.active
@@ -240,12 +216,12 @@ _decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
 _decode_queued: Final = msgspec.json.Decoder(_Queued).decode
 
 
-def _gpus(state: State, template: Mapping[str, Any] | None) -> int:
-    return _gpus_in_spec(msgspec.json.encode((template or {}).get("spec") or {}), state.gpu_claims.named)
+def _labels_of(template: Mapping[str, Any] | None) -> dict[str, str]:
+    return msgspec.convert(((template or {}).get("metadata") or {}).get("labels") or {}, dict[str, str])
 
 
 @lru_cache(maxsize=1024)
-def _gpus_in_spec(text: bytes, named: tuple[str, ...]) -> int:
+def _spec_in(text: bytes) -> SchedulingSpec:
     """A template often has only limits, which become the requests of its Pods."""
     spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=KeptPodSpec)))
-    return max(0, gpu_devices_in(effective_requests(with_defaults(spec, (), None)).items(), named))
+    return read_template(msgspec.json.encode(with_defaults(spec, (), None)))

@@ -22,6 +22,7 @@ from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces, u
 from ganger.queries.past.gaps import OVERDUE_US, gaps_between
 from ganger.queries.past.timeline import DAY
 from ganger.queries.report.rows import Capacity, JobRow, Projection
+from ganger.queries.report.shared_claims import with_claims_divided
 from ganger.queries.report.tracker import FORMAT, JobTracker
 from ganger.queries.times.time_window import until_now
 from ganger.store.errors import StoreError
@@ -55,6 +56,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
     is_list = observed is not None and observed.source in LISTS  # it begins with the oldest of all its jobs
     jobs, capacity = _of_memory(cluster) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0)
+    jobs = with_claims_divided(jobs)
     jobs.sort(key=attrgetter("created", "id"))
     begin, end = until_now(cluster)
     notes = []

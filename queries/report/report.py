@@ -4,28 +4,42 @@ A job belongs to the one window in which it was created, and periods are cut at 
 the figures of adjacent windows add up. All sums are whole microseconds until they are written out.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cache, reduce
-from itertools import zip_longest
 from operator import attrgetter, iadd
 from typing import Final
 
-import numpy as np
+from msgspec import UNSET
 from msgspec.structs import replace
-from numpy.typing import NDArray
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.gpus.cards import CARD, as_number, rounded_up
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.queries.report.rows import JobRow, Period, Projection
-from ganger.queries.report.totals import GpuHours, GroupBy, Report, ReportGroup, WaitFigures, WaitHours
+from ganger.queries.report.idle import idle_time
+from ganger.queries.report.rows import Health, JobRow, Period, Projection, lasting
+from ganger.queries.report.totals import (
+    GpuHours,
+    GroupBy,
+    Report,
+    ReportGroup,
+    WaitFigures,
+    WaitHours,
+    check_grouping,
+    label_in,
+)
 from ganger.queries.report.waits import NO_QUEUE, SIZES, percentile, size_of
+
+_NONE: Final = NO_QUEUE
+_UNKNOWN_MODEL: Final = "(unknown)"
+_MOST_NAMED: Final = 5
 
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),
-    "queue": lambda job: job.queue or NO_QUEUE,
+    "queue": lambda job: job.queue or _NONE,
     "size": lambda job: size_of(job.gpus),
+    "model": lambda job: _NONE if (model := job.model) is None else model or _UNKNOWN_MODEL,
     "job": attrgetter("id"),
 }
 
@@ -42,58 +56,59 @@ def report_of(
 
     It is about the jobs in namespaces that are shown. The other jobs count only in that their GPUs are not
     idle. Groups with the most GPU-hours come first; sizes are sorted by size, and jobs by their creation.
-    Raises BadRequest if `since` is after `until`.
+    Raises BadRequest if `since` is after `until`, or if `by` is no grouping.
     """
+    check_grouping(by)
     first, last = EARLIEST if since is None else since, LATEST if until is None else until
     if first > last:
         raise BadRequest(f"since: Invalid value: {rfc3339(first)}: must not be after until, {rfc3339(last)}")
     begin, end = (min(max(edge, projection.begin), projection.end) for edge in (first, last))
-    is_shown, group_of = cache(is_shown), _GROUP_OF[by]
-    allocated: list[Period] = []
-    waiting: list[Period] = []
+    is_shown, key = cache(is_shown), label_in(by)
+    group_of = _GROUP_OF[by] if key is None else lambda job: job.labels.get(key) or _NONE
+    shown = [job for job in projection.jobs if is_shown(job.namespace)]
     sums: defaultdict[str, _Sums] = defaultdict(_Sums)
     before_start = lost = older = 0
-    for job in projection.jobs:
-        allocated += job.allocated
-        if not is_shown(job.namespace):
-            continue
-        waiting += job.waiting
+    unknown = set[str]()
+    for job in shown:
         used = _gpu_time(job.allocated, begin, end)
-        belongs = first <= job.created < last
+        if belongs := first <= job.created < last:
+            sums[group_of(job)].add_job(job, projection.end)
+            older += job.created < projection.begin
         if not (belongs or used):
             continue
-        group = sums[group_of(job)]
-        group.used += used
-        if belongs:
-            group.add_job(job, projection.end)
-            older += job.created < projection.begin
-        before_start += _gpu_time(job.allocated, begin, end if job.started is None else min(job.started, end))
-        if job.lost:
-            lost += _gpu_time(job.lost, begin, end)
-    total = _Sums.of_all(sums.values())
-    steps = zip_longest(projection.capacity, projection.capacity[1:])
-    capacity = [Period(step.at, following.at if following else None, step.gpus) for step, following in steps]
-    allocatable, idle = _gpu_time(capacity, begin, end), _idle(capacity, allocated, waiting, (begin, end))
-    notes = [*_window_notes(projection, since, until, older), *projection.notes]
+        if by != "model":
+            sums[group_of(job)].used += used
+        for period in job.allocated if by == "model" else ():
+            if part := _gpu_time((period,), begin, end):
+                sums[period.model or _UNKNOWN_MODEL].used += part
+        works = min(each for each in (end, job.started, job.serves) if each is not None)
+        before_start += _gpu_time(job.allocated, begin, works)
+        lost += _gpu_time(job.lost, begin, end)
+        unknown.update(job.unknown)
+    by_health, by_model = Counter[Health](), Counter[str]()
+    for step, period in lasting(projection.capacity):
+        if offered := _gpu_time((period,), begin, end):
+            by_health[step.health] += offered
+            by_model[step.model or _UNKNOWN_MODEL] += offered
+            unknown.update(step.unknown)
+    total, idle = (
+        _Sums.of_all(sums.values()),
+        idle_time(projection.capacity, projection.jobs, shown, (begin, end)),
+    )
+    down = by_health[Health.NOT_READY], by_health[Health.CORDONED]
+    hours = GpuHours(*map(_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
+    notes = [*_window_notes(projection, since, until, older), *projection.notes, *_share_notes(unknown)]
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
-        gpu_hours=GpuHours(*map(_hours, (allocatable, total.used, idle, before_start, lost))),
-        groups=_groups(sums, by, projection.jobs),
-        total=total.group("total"),
+        gpu_hours=hours,
+        groups=_models(sums, by_model) if by == "model" else _groups(sums, by, shown),
+        total=replace(
+            total.group("total"), allocatable_gpu_hours=hours.allocatable if by == "model" else UNSET
+        ),
         notes=tuple(notes),
         knows_free_gpus=projection.knows_free_gpus,
     )
-
-
-def wait_parts(job: JobRow, now: int) -> tuple[int, int, int]:
-    """The microseconds of `job` in its queue, in scheduling and in startup, up to its start, end or `now`."""
-    stop = (
-        job.started if job.started is not None else max(job.created, now if job.ended is None else job.ended)
-    )
-    bound = stop if job.bound is None or job.bound > stop else job.bound
-    admitted = bound if job.admitted is None or job.admitted > bound else job.admitted
-    return admitted - job.created, bound - admitted, stop - bound
 
 
 class _Sums:
@@ -113,7 +128,7 @@ class _Sums:
         return total
 
     def add_job(self, job: JobRow, now: int) -> None:
-        queue, scheduling, startup = wait_parts(job, now)
+        queue, scheduling, startup = job.life.wait(now)
         self.queue += queue
         self.scheduling += scheduling
         self.startup += startup
@@ -128,35 +143,8 @@ class _Sums:
             seconds = WaitFigures(*[(each + 500) // 1000 / 1000 for each in figures])
         parts = WaitHours(_hours(self.queue), _hours(self.scheduling), _hours(self.startup))
         return ReportGroup(
-            name, len(waits), self.not_started, self.preemptions, _hours(self.used), seconds, parts
+            name, len(waits), self.not_started, self.preemptions, _gpu_hours(self.used), seconds, parts
         )
-
-
-def _idle(
-    capacity: Sequence[Period],
-    allocated: Sequence[Period],
-    waiting: Sequence[Period],
-    window: tuple[int, int],
-) -> int:
-    """The sum over time of the smaller of the free GPUs and those that jobs wait for.
-
-    Each period changes one of the two amounts at its begin, and takes that back at its end. With the changes
-    in the order of time, running sums give both amounts. They are Python's integers, which cannot overflow.
-    """
-    periods = [*capacity, *allocated, *waiting]
-    edges = [each.begin for each in periods] + [LATEST if each.end is None else each.end for each in periods]
-    times = np.array(edges, np.int64).clip(*window)
-    order = times.argsort(kind="stable")
-
-    def amounts(changes: list[int]) -> NDArray[np.object_]:
-        at_begin = np.array(changes, object)
-        return np.concatenate((at_begin, -at_begin))[order[:-1]].cumsum()
-
-    free = amounts([each.gpus for each in capacity] + [-each.gpus for each in allocated] + [0] * len(waiting))
-    wanted = amounts([0] * (len(capacity) + len(allocated)) + [each.gpus for each in waiting])
-    idle = np.minimum(free, wanted)
-    counts = idle > 0  # Pods can outlast their nodes, so `free` can be negative
-    return int(idle[counts] @ np.diff(times[order])[counts].astype(object))
 
 
 def _gpu_time(periods: Iterable[Period], begin: int, end: int) -> int:
@@ -177,16 +165,25 @@ def _groups(sums: Mapping[str, _Sums], by: GroupBy, jobs: Sequence[JobRow]) -> t
     return tuple(sums[name].group(name) for name in names)
 
 
+def _models(sums: defaultdict[str, _Sums], offered: Counter[str]) -> tuple[ReportGroup, ...]:
+    """A model that no job had is a group, too."""
+    groups = _groups({name: sums[name] for name in {*sums, *offered}}, "model", ())
+    return tuple(replace(each, allocatable_gpu_hours=_gpu_hours(offered[each.name])) for each in groups)
+
+
 def _with_job(group: ReportGroup, job: JobRow) -> ReportGroup:
     return replace(
         group,
         namespace=job.namespace,
         kind=job.kind,
         queue=job.queue or None,
-        gpus=job.gpus,
+        gpus=rounded_up(job.gpus),
         created=rfc3339(job.created),
         started=None if job.started is None else rfc3339(job.started),
         ended=None if job.ended is None else rfc3339(job.ended),
+        exact_gpus=as_number(job.gpus),
+        model=job.model or None,
+        stage=job.stage.name.lower(),
     )
 
 
@@ -203,6 +200,20 @@ def _window_notes(projection: Projection, since: int | None, until: int | None, 
     if older:
         were = number_of(older, "was", "were")
         yield f"{so_many(older, 'job')} {were} created before {rfc3339(begin)}. GPU-hours count from then on."
+
+
+def _share_notes(unknown: Collection[str]) -> Iterator[str]:
+    if unknown:
+        names = sorted(unknown)
+        more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
+        yield (
+            f"ganger cannot tell what share of a card is behind {', '.join(names[:_MOST_NAMED])}{more}, "
+            "so the GPU-hours may be too high."
+        )
+
+
+def _gpu_hours(gpu_time: int) -> float:
+    return _hours(gpu_time // CARD)
 
 
 def _hours(microseconds: int) -> float:

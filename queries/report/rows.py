@@ -1,30 +1,43 @@
-"""The projection of a log that reports are made of: one row for each job, and the capacity over time.
+"""The projection of a log that reports are made of: one row for each run of a job, and the nodes over time.
 
-Times are in microseconds. A row depends on the events alone, never on when it is read: what has not ended
-has the end None.
+Times are in microseconds, and GPUs in units of 1/CARD. A row depends on the events alone, never on when it is
+read: what has not ended has the end None.
 """
 
-from collections.abc import Sequence
+import enum
+from collections.abc import Iterable, Iterator, Sequence
+from operator import attrgetter
 from typing import NamedTuple
 
 import msgspec
 
+from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.needs import Need
+from ganger.domain.jobs.life import Life, Stage
+from ganger.domain.kube.taints import Taint
 
-class Period(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """So many `gpus` from `begin` until `end`, which is not part of it."""
+
+class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+    """So many `gpus` from `begin` until `end`, which is not part of it.
+
+    GPUs on a `node` have its `model`, and the `resource` by which the Pod requested them. Those of a shared
+    `claim` are in the row of each Pod that uses them, until `with_claims_divided` has divided them.
+    """
 
     begin: int
     end: int | None
-    gpus: int
+    gpus: Gpus
+    node: str = ""
+    model: str = ""
+    resource: str = ""
+    claim: str = ""
 
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A job, as `why -A` names it. `id` tells it from an earlier job with the same name.
+    """A run of a job. `id` tells it from an earlier one with the same name.
 
-    `created <= admitted <= bound <= started` are the first times at which the job was admitted or resumed,
-    had nodes for the Pods that it needs, and ran them. Each is None until then, and so are all later ones.
-    A job without a queue that was never suspended is admitted when it is created. A job can have `ended`
-    without having started. `queue` is empty if it has none.
+    Its times and its `stage` are those of its `Life`. A job without a queue that was never suspended is
+    admitted when it is created. `queue` is empty if it has none.
     """
 
     id: str
@@ -32,7 +45,7 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     namespace: str
     name: str
     queue: str
-    gpus: int
+    gpus: Gpus
     created: int
     admitted: int | None = None
     bound: int | None = None
@@ -48,16 +61,50 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The GPUs that it requested and did not have, except while a user had suspended it."""
     needs: int = 1
     """How many of its Pods need nodes for it to be `bound`."""
+    stage: Stage = Stage.QUEUED
+    serves: int | None = None
+    """When the first replica of a service ran, which can be long before all did."""
+    asks: tuple[Need, ...] = ()
+    """It could use a node that meets one of these. Without any, it could use every node."""
+    labels: dict[str, str] = {}
+    unknown: tuple[str, ...] = ()
+    """The resources of its Pods whose share of a card is a guess."""
+
+    @property
+    def life(self) -> Life:
+        return Life(self.created, self.stage, self.admitted, self.bound, self.started, self.ended)
+
+    @property
+    def model(self) -> str | None:
+        """That of the first GPUs that it had; None if it had none."""
+        return min(self.allocated, key=attrgetter("begin")).model if self.allocated else None
 
 
-class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """From this time on, the nodes have so many allocatable GPUs. Of steps with one time, the last counts.
+class Health(enum.IntEnum):
+    """Of a node. One that is not ready can also be cordoned."""
 
-    Nodes that are older than the log count from the time 0.
+    SCHEDULABLE = 0
+    CORDONED = 1
+    NOT_READY = 2
+
+
+class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+    """From this time on, a `node` has so many allocatable GPUs. Of its steps with one time, the last counts.
+
+    Nodes that are older than the log count from the time 0. `labels` are only those that jobs have selected,
+    and `unknown` the resources whose share of a card is a guess. `Cards` has the other fields.
     """
 
     at: int
-    gpus: int
+    gpus: Gpus
+    node: str = ""
+    model: str = ""
+    health: Health = Health.SCHEDULABLE
+    offers: tuple[tuple[str, int], ...] = ()
+    labels: tuple[tuple[str, str], ...] = ()
+    taints: tuple[Taint, ...] = ()
+    by_resource: tuple[tuple[str, Gpus], ...] = ()
+    unknown: tuple[str, ...] = ()
 
 
 class Projection(NamedTuple):
@@ -72,3 +119,16 @@ class Projection(NamedTuple):
     capacity: Sequence[Capacity]
     notes: tuple[str, ...] = ()
     knows_free_gpus: bool = True
+
+
+def lasting(steps: Sequence[Capacity]) -> Iterator[tuple[Capacity, Period]]:
+    """Each step that counts, with its period. From its time on, it replaces the earlier ones of its node."""
+    ends: dict[str, int] = {}
+    for step in reversed(steps):
+        if (end := ends.get(step.node)) is None or step.at < end:
+            ends[step.node] = step.at
+            yield step, Period(step.at, end, step.gpus, step.node, step.model)
+
+
+def capacity_periods(steps: Sequence[Capacity]) -> Iterable[Period]:
+    return (period for _, period in lasting(steps))

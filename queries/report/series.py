@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import accumulate, pairwise
 from typing import NamedTuple
 
-from ganger.queries.report.rows import Period, Projection
+from ganger.domain.gpus.cards import CARD
+from ganger.queries.report.rows import Period, Projection, capacity_periods
 
 
 class Series(NamedTuple):
@@ -31,18 +32,17 @@ def series_of(projection: Projection, edges: Sequence[int], is_shown: Callable[[
         waiting[job.namespace] += job.waiting
     shown = list(filter(is_shown, allocated))
     areas = {name: _areas(allocated[name], edges) for name in shown}
-    steps = projection.capacity
-    ends = [*(each.at for each in steps[1:]), None]
-    capacity = (Period(step.at, end, step.gpus) for step, end in zip(steps, ends, strict=False))
 
     def means(columns: Iterable[int]) -> list[float]:
-        return [area / (end - begin) for area, (begin, end) in zip(columns, pairwise(edges), strict=True)]
+        return [
+            area / ((end - begin) * CARD) for area, (begin, end) in zip(columns, pairwise(edges), strict=True)
+        ]
 
     largest_first = sorted(shown, key=lambda name: (-sum(areas[name]), name))
     return Series(
         {name: means(areas[name]) for name in largest_first if any(areas[name])},
         means(_areas((each for name in shown for each in waiting[name]), edges)),
-        means(_areas(capacity, edges)),
+        means(_areas(capacity_periods(projection.capacity), edges)),
     )
 
 

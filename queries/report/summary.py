@@ -1,4 +1,4 @@
-"""A report in three or four sentences, and its figures as people read them."""
+"""A report in a few sentences, and its figures as people read them."""
 
 from msgspec.structs import astuple
 
@@ -19,7 +19,7 @@ def summary_of(report: Report) -> list[str]:
         f"From {report.since} to {report.until}, jobs had {readable_hours(hours.allocated)} "
         f"of the cluster's {readable_hours(hours.allocatable)} GPU-hours{share}."
     )
-    return [used, *_waits(total), _waste(hours)]
+    return [used, *_waits(total), _waste(hours), *_unavailable(hours)]
 
 
 def readable_hours(hours: float) -> str:
@@ -59,3 +59,9 @@ def _waste(hours: GpuHours) -> str:
         f"{readable_hours(hours.allocated_before_start)} allocated before a start, "
         f"and {readable_hours(hours.lost_to_preemption)} lost to preemption."
     )
+
+
+def _unavailable(hours: GpuHours) -> list[str]:
+    parts = ((hours.on_nodes_not_ready, "not ready"), (hours.on_cordoned_nodes, "cordoned"))
+    some = [f"{readable_hours(amount)} were on nodes that were {word}" for amount, word in parts if amount]
+    return [f"Of the cluster's GPU-hours, {', and '.join(some)}."] if some else []

@@ -1,36 +1,72 @@
 """What a report says: the JSON of `ganger report`. Hours have six decimals, and seconds have three."""
 
-from typing import Final, Literal, TypeAlias, get_args
+from typing import Final, TypeAlias
 
 import msgspec
 from msgspec import UNSET, UnsetType
 from msgspec.structs import astuple
 
-GroupBy: TypeAlias = Literal["namespace", "queue", "size", "job"]
-GROUPINGS: Final[tuple[GroupBy, ...]] = get_args(GroupBy)
+from ganger.domain.errors import BadRequest
+
+GroupBy: TypeAlias = str
+"""One of GROUPINGS, or `label=KEY`."""
+GROUPINGS: Final = ("namespace", "queue", "size", "model", "job")
+BY_LABEL: Final = "label="
+ALL_GROUPINGS: Final = f"{', '.join(GROUPINGS)} or {BY_LABEL}KEY"
 
 GROUP_COLUMNS: Final = (
     *("name", "jobs", "not_started", "preemptions", "gpu_hours"),
     *(f"wait_{each}_seconds" for each in ("mean", "median", "p95", "max")),
     *(f"wait_{each}_hours" for each in ("queue", "scheduling", "startup")),
 )
-JOB_COLUMNS: Final = ("namespace", "kind", "queue", "gpus", "created", "started", "ended")
-"""The columns that only a report by job has."""
+JOB_COLUMNS: Final = (
+    *("namespace", "kind", "queue", "gpus", "created", "started", "ended"),
+    *("exact_gpus", "model", "stage"),
+)
+_MORE_COLUMNS: Final = {"job": JOB_COLUMNS, "model": ("allocatable_gpu_hours",)}
+
+
+def columns_of(by: GroupBy) -> tuple[str, ...]:
+    return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()))
+
+
+def label_in(by: GroupBy) -> str | None:
+    """The KEY of `label=KEY`."""
+    return by.removeprefix(BY_LABEL) if by.startswith(BY_LABEL) else None
+
+
+def grouping_fault(by: object) -> str | None:
+    """The rule that `by` breaks, if any."""
+    from ganger.domain.admission.names import qualified  # `why` needs none of it
+
+    if not isinstance(by, str) or (key := label_in(by)) is None:
+        return None if by in GROUPINGS else f"must be one of {ALL_GROUPINGS}"
+    return next((f"must have the key of a label: {fault}" for fault in qualified(key)), None)
+
+
+def check_grouping(by: GroupBy) -> None:
+    """Raises BadRequest."""
+    if fault := grouping_fault(by):
+        raise BadRequest(f"by: Invalid value: {by!r}: {fault}")
 
 
 class GpuHours(msgspec.Struct, frozen=True, rename="camel"):
-    """The GPU-hours of the window. They count what Pods request, not how busy the GPUs were."""
+    """The GPU-hours of the window. A GPU is a card. They count what Pods request, not how busy it was."""
 
     allocatable: float
     """What the nodes of the whole cluster offered."""
     allocated: float
     """What the bound Pods of the reported jobs requested."""
     idle_while_jobs_waited: float
-    """The free GPUs, up to the number that waiting jobs requested at that time."""
+    """The free GPUs on ready, schedulable nodes that waiting jobs could use, up to what they requested."""
     allocated_before_start: float
     """The part of `allocated` that jobs had before their first start."""
     lost_to_preemption: float
     """The part of `allocated` that ended in a preemption."""
+    on_nodes_not_ready: float = 0
+    """The part of `allocatable` on nodes that were not ready."""
+    on_cordoned_nodes: float = 0
+    """The part of `allocatable` on nodes that were ready, but cordoned."""
 
 
 class WaitFigures(msgspec.Struct, frozen=True, gc=False):
@@ -60,11 +96,11 @@ class WaitHours(msgspec.Struct, frozen=True, gc=False):
 class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The figures of a group of jobs. All but `gpuHours` are about the jobs created in the window.
 
-    The fields from `namespace` on are there only if the group is one job.
+    The fields from `namespace` on are there only for some groupings.
     """
 
     name: str
-    """The namespace, queue, size or job that the group stands for, or `total`."""
+    """The namespace, queue, size, model, value of the label or job that the group stands for, or `total`."""
     jobs: int
     """How many jobs were created in the window."""
     not_started: int
@@ -84,13 +120,21 @@ class ReportGroup(msgspec.Struct, frozen=True, rename="camel", gc=False):
     queue: str | UnsetType | None = UNSET
     """The queue of the job, or None if it has no queue. Only with `by=job`."""
     gpus: int | UnsetType = UNSET
-    """How many GPUs the job requests. Only with `by=job`."""
+    """How many GPUs the job requests, rounded up to whole cards. Only with `by=job`."""
     created: str | UnsetType = UNSET
     """When the job was created, in RFC 3339. Only with `by=job`."""
     started: str | UnsetType | None = UNSET
     """When the job first started, in RFC 3339, or None if it has not. Only with `by=job`."""
     ended: str | UnsetType | None = UNSET
     """When the job ended, in RFC 3339, or None if it has not. Only with `by=job`."""
+    exact_gpus: float | UnsetType = UNSET
+    """How many GPUs the job requests, with parts of cards. Only with `by=job`."""
+    model: str | UnsetType | None = UNSET
+    """The model of the first GPUs that the job had, or None if it is unknown. Only with `by=job`."""
+    stage: str | UnsetType = UNSET
+    """`queued`, `scheduling`, `starting`, `running` or `ended`, as of the last event. Only with `by=job`."""
+    allocatable_gpu_hours: float | UnsetType = UNSET
+    """What the nodes offered of this model. Only with `by=model`."""
 
 
 class Report(msgspec.Struct, frozen=True, rename="camel"):
@@ -120,5 +164,5 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
 def _row(group: ReportGroup) -> dict[str, str | float | None]:
     counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
-    of_job = {name: getattr(group, name) for name in JOB_COLUMNS if group.namespace is not UNSET}
-    return dict(zip(GROUP_COLUMNS, values, strict=True)) | of_job
+    more = {name: getattr(group, name) for names in _MORE_COLUMNS.values() for name in names}
+    return dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}

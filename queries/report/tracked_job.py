@@ -1,4 +1,4 @@
-"""A job whose row can still change.
+"""A run of a job whose row can still change.
 
 Its Pods are counted as they change, so that an event costs the same in a job of any size. What follows from
 the counts is decided in `settle`, once for all events with the same time. The times of the row are those of
@@ -6,136 +6,136 @@ the Pods and parts, and not that of `settle`. So a list gives the same row as a 
 """
 
 from bisect import bisect_right
+from collections.abc import Iterable, Mapping
 from copy import copy
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
-from ganger.domain.kube.times import LATEST, SECOND
+from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.needs import Need
+from ganger.domain.jobs.life import Life, Stage, stage_of
+from ganger.domain.kube.times import LATEST
 from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.queries.report.parts import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, Part, PodLife
+from ganger.queries.report.accounts import Accounts
+from ganger.queries.report.parts import Part
+from ganger.queries.report.pod_counts import PodCounts
+from ganger.queries.report.pod_life import GATED, ON_NODE, PodLife
 from ganger.queries.report.rows import JobRow, Period
 
 _JOB: Final = BatchJobReader.declared.name
-_TOGETHER_US: Final = 60 * SECOND
-"""Pods that are preempted within this time count as one preemption, unless they were bound after it."""
+
+
+class _Told(NamedTuple):
+    """What the parts of a job say together. `needs` is 0 if they do not tell."""
+
+    top: Part | None
+    wanted: int
+    needs: int
+    gpus: Gpus
+    admitted: int
+    is_held: bool
+    is_paused: bool
 
 
 class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     """`pods` and `parts` are those that exist, by subject. `uid` is empty if only labels name the job.
 
-    `counts` and `gpus_by` are by stage; `placed` and `ran` count the Pods with these times. `changed` is the
-    latest time of a change. It `wants` so many GPUs since `wants_since`. `undated` are Pods that had ended
-    when they were first seen. It `is_old_service` if its first Pods may be gone since before the log began.
-    `awaited` are Pods that own a member and were not seen yet.
+    Until it `has_begun` to want Pods, its life has only the creation of its oldest part. `changed` is the
+    latest time of a change. It `is_old_service` if its first Pods may be gone since before the log began.
+    `awaited` are Pods that own a member and were not seen yet. `asks` are those of its Pods.
     """
 
     id: str
     subject: str
     uid: str
+    life: Life = msgspec.field(default_factory=lambda: Life(LATEST))
     pods: dict[str, PodLife] = {}
     parts: dict[str, Part] = {}
-    counts: list[int] = msgspec.field(default_factory=lambda: [0] * len(STAGES))
-    gpus_by: list[int] = msgspec.field(default_factory=lambda: [0] * len(STAGES))
-    placed: int = 0
-    ran: int = 0
+    counts: PodCounts = msgspec.field(default_factory=PodCounts)
+    accounts: Accounts = msgspec.field(default_factory=Accounts)
     changed: int = 0
-    gpus: int = 0
+    gpus: Gpus = 0
+    needs: int = 1
+    asks: tuple[Need, ...] = ()
+    labels: dict[str, str] = {}
     queue: str = ""
     local_queue: str = ""
-    born: int = 0
-    created: int | None = None
-    was_held: bool = False
-    admitted: int | None = None
-    bound: int | None = None
-    started: int | None = None
-    ended: int | None = None
+    serves: int | None = None
     awaited: tuple[str, ...] = ()
+    has_begun: bool = False
+    was_queued: bool = False
     is_deleted: bool = False
+    is_service: bool = False
     is_old_service: bool = False
-    wants: int = 0
-    wants_since: int | None = None
-    undated: tuple[Period, ...] = ()
-    preempted: list[int] = []
-    allocated: list[Period] = []
-    lost: list[Period] = []
-    waiting: list[Period] = []
-    needs: int = 1
 
-    def count(self, pod: PodLife, sign: int) -> None:
-        """Add `pod` to the counts, or with -1 take it out before it changes."""
-        self.counts[pod.stage] += sign
-        self.gpus_by[pod.stage] += sign * pod.gpus
-        if pod.bound is not None:
-            self.placed += sign
-            if pod.started is not None:
-                self.ran += sign
+    def add(self, subject: str, member: PodLife | Part) -> None:
+        if isinstance(member, PodLife):
+            self.pods[subject] = member
+            self.counts.add(member, 1)
+        else:
+            self.parts[subject] = member
+        if isinstance(member, PodLife) or not member.is_standing:
+            self.begin_by(member.created)
+        elif not self.has_begun:
+            self.life.created = min(self.life.created, member.created)
 
     def begin_by(self, created: int) -> None:
         """Something of it that begins a wait was created at this time."""
-        if self.created is None or created < self.created:
-            self.created = created
+        self.life.created = min(self.life.created, created) if self.has_begun else created
+        self.has_begun = True
 
-    def release(self, pod: PodLife, bound: int, at: int) -> None:
-        """`pod` has left the node that it had since `bound`."""
-        pod.released = at = self.ended_by(pod, at) if pod.stage > ON_NODE else at
-        if pod.gpus and bound < at:
-            _extend(self.allocated, Period(bound, at, pod.gpus))
-        if pod.preempted is not None:
-            self.note_loss(pod, bound, pod.preempted)
-
-    def ended_by(self, pod: PodLife, at: int) -> int:
-        """A log does not keep when a Pod ended. It had at `at`, and before the Job that owns it did."""
+    def end_by_job(self, pod: PodLife) -> int:
+        """An older log lacks when a Pod ended. That was before the Job that owns it did; else LATEST."""
         namespace = self.subject.split("/")[1]
         for kind, name, uid in pod.maker.owners:
             part = self.parts.get(f"{kind}/{namespace}/{name}") if kind == _JOB else None
             if part is not None and part.ended is not None and part.maker.owners[0].uid == uid:
-                return min(at, part.ended)
-        return at
+                return part.ended
+        return LATEST
 
-    def correct_ends(self) -> None:
-        """The log has learnt late that a Job ended, and maybe as late that its Pods did."""
-        for pod in self.pods.values():
-            bound, seen = pod.bound, pod.released
-            if bound is None or seen is None or (end := self.ended_by(pod, seen)) == seen:
-                continue
-            pod.released = end
-            for periods in (self.allocated, self.lost) if pod.preempted else (self.allocated,):
-                _shorten(periods, Period(bound, seen, pod.gpus), end)
-
-    def note_loss(self, pod: PodLife, bound: int, preempted: int) -> None:
-        """`pod` has ended as a victim."""
-        self._note_victim(preempted, bound)
-        if pod.gpus and pod.released is not None and bound < pod.released:
-            _extend(self.lost, Period(bound, pod.released, pod.gpus))
-
-    def _note_victim(self, at: int, bound: int) -> None:
-        if not any(bound <= each and abs(at - each) < _TOGETHER_US for each in self.preempted[-3:]):
-            self.preempted.append(at)
+    def correct_ends(self, pods: Iterable[PodLife]) -> None:
+        """The log may have learnt late that these Pods ended."""
+        for pod in pods:
+            if pod.released is not None and not pod.is_exact:
+                pod.released = min(pod.released, self.end_by_job(pod))
 
     def preempt(self, at: int, group: str) -> None:
         """A queue has taken back what it gave to `group`."""
-        self.preempted.append(at)
+        self.accounts.preempted.append(at)
         for pod in self.pods.values():
             if pod.stage == ON_NODE and pod.group in (group, None) and (pod.bound or 0) <= at:
                 pod.preempted = at
 
-    @property
-    def active(self) -> int:
-        """How many of its Pods wait or are on nodes."""
-        return sum(self.counts[:SUCCEEDED])
-
     def settle(self) -> None:
         """Draw the conclusions from the changes so far."""
+        life, counts, told = self.life, self.counts, self._told()
+        had_nodes, present = life.bound is not None, counts.gpus_present
+        if life.started is None:
+            if not self.was_queued and (told.admitted or (told.is_held and not had_nodes)):
+                self.was_queued, life.admitted = True, None
+                life.stage, life.ended = Stage.QUEUED, None
+            has_all = present and counts.active >= told.wanted
+            self.gpus = present if has_all else max(told.gpus, present) or self.gpus or counts.gpus_of_all
+            self._note_start(told)
+        elif not told.gpus:
+            self.gpus = max(self.gpus, present)
+        self._note_stage(told)
+        if counts.undated:
+            self._date_ended_pods()
+        self._note_demand(told, had_nodes=had_nodes)
+
+    def _told(self) -> _Told:
+        """Only the highest parts that want Pods count, as they include those below."""
         top, wanted, needs, gpus, admitted = None, 0, 0, 0, 0
         groups, gang, gang_gpus = 0, 0, 0
-        is_queued, is_suspended, is_inactive = self.counts[GATED] > 0, False, False
-        # 1. What its parts say. Only the highest ones that want Pods count, as they include those below.
+        is_queued, is_suspended, is_inactive = self.counts.pods[GATED] > 0, False, False
         for part in self.parts.values():
             top = part if part.is_top else top
             self.queue, self.local_queue = part.queue or self.queue, part.local_queue or self.local_queue
             admitted = max(admitted, part.admitted)
-            if part.ended is not None and self.started is not None:
+            if part.ended is not None and self.life.started is not None:
                 continue
             if part.is_group:
                 groups, gang, gang_gpus = groups + bool(part.needs), gang + part.needs, gang_gpus + part.gpus
@@ -145,158 +145,137 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
                 wanted, gpus = wanted + part.pods, gpus + part.gpus
         if top is not None and top.pods:
             wanted, needs, gpus = top.pods, top.needs, top.gpus
-        gpus = gpus or gang_gpus
-        is_held = is_queued or is_suspended
+        is_gang = groups and (not wanted or (groups == 1 and 1 < gang < wanted))
         is_paused = is_inactive or (is_suspended and not self.local_queue)
-        pending = self.gpus_by[GATED] + self.gpus_by[PENDING]
-        present = pending + self.gpus_by[ON_NODE]
+        needs = needs or (gang if is_gang else wanted)
+        return _Told(top, wanted, needs, gpus or gang_gpus, admitted, is_queued or is_suspended, is_paused)
 
-        # 2. The steps of its wait.
-        had_nodes = self.bound is not None
-        if self.started is None:
-            self.was_held |= is_held and not had_nodes
-            if self.admitted is None and not is_held and (admitted or self.was_held):
-                self.admitted = admitted or self.changed
-            self.gpus = max(gpus, present) or self.gpus or sum(self.gpus_by)
-            if groups and (not wanted or (groups == 1 and 1 < gang < wanted)):
-                wanted = gang
-            self._note_start(needs or wanted)
-        elif not gpus:
-            self.gpus = max(self.gpus, present)
-        self._note_end(top, is_held)
-        if self.undated:
-            self._date_ended_pods()
+    def _needed(self, told: _Told) -> int:
+        """As many Pods as its parts have told, else all that it has."""
+        return told.needs or self.counts.active or 1
 
-        # 3. What it waits for. Once it has started, only a queue keeps its controller from making Pods.
-        if self.bound is None or is_held:
-            pending += max(0, gpus - present - self.gpus_by[SUCCEEDED])
-        self._note_demand(pending, had_nodes=had_nodes, is_paused=is_paused)
-
-    def _note_demand(self, gpus: int, *, had_nodes: bool, is_paused: bool) -> None:
-        """If the log saw it late, it has wanted all its GPUs from its creation until it had nodes."""
-        if self.wants_since is None:
-            self.wants, self.wants_since = 0 if is_paused else self.gpus, 0
-        if self.bound is not None and not had_nodes:
-            self._want(0, self.bound)
-        is_over = is_paused or self.is_deleted or self.ended is not None
-        self._want(0 if is_over else gpus, self.ended or self.changed)
-
-    def _note_start(self, told: int) -> None:
-        """It needs as many Pods as its parts have `told`, else all that it has.
-
-        Pods that fail or leave count only while no other waits, since that may be their successor.
-        """
-        needed = 1 if self.is_old_service else told or self.active or 1
-        if self.bound is None:  # it needs no fewer because it is being deleted
-            self.needs = needed if told or self.placed else max(needed, self.needs)
-        if (self.placed if self.bound is None else self.ran) < needed:
+    def _note_start(self, told: _Told) -> None:
+        """Pods that fail or leave count only while no other waits, since that may be their successor."""
+        life, counts = self.life, self.counts
+        needed = 1 if self.is_old_service else self._needed(told)
+        if life.admitted is None and not told.is_held:
+            life.move_to(Stage.SCHEDULING, told.admitted or self.changed)
+        if life.bound is None:  # it needs no fewer because it is being deleted
+            self.needs = needed if told.needs or counts.placed else max(needed, self.needs)
+        if self.is_service and self.serves is None and counts.ran:
+            replica = min(
+                (part.needs for part in self.parts.values() if part.is_group and part.needs), default=1
+            )
+            self.serves = _nth(replica, (pod.started for pod in self.pods.values()))
+        if (counts.placed if life.bound is None else counts.ran) < needed:
             return
-        waits = self.counts[GATED] + self.counts[PENDING]
-        pods = [pod for pod in self.pods.values() if not (waits and pod.is_leaving and needed > 1)]
-        bound = sorted(pod.bound for pod in pods if pod.bound is not None)
-        started = sorted(pod.started for pod in pods if pod.started is not None)
-        if self.bound is None and len(bound) >= needed:
-            self.bound = bound[needed - 1]
-        if self.bound is not None and len(started) >= needed:
-            self.started = started[needed - 1]
+        pods = [pod for pod in self.pods.values() if not (counts.waiting and pod.is_leaving and needed > 1)]
+        if life.bound is None and (bound := _nth(needed, (pod.bound for pod in pods))) is not None:
+            life.move_to(Stage.STARTING, bound)
+        if life.bound is not None and (started := _nth(needed, (pod.started for pod in pods))) is not None:
+            life.move_to(Stage.RUNNING, started)
 
-    def _note_end(self, top: Part | None, is_held: bool) -> None:
+    def _note_stage(self, told: _Told) -> None:
         """A job without an object that tells has ended while it has no Pods left, and may go on later."""
-        if self.active:
-            self.ended = None
-        elif top is not None and top.ended is not None:
-            self.ended = top.ended
-        elif top is not None and not top.is_group:
-            self.ended = None
-        elif self.is_deleted or not self.parts or (self.bound is not None and not is_held):
-            self.ended = self.ended or self.changed
+        life, counts, top = self.life, self.counts, told.top
+        if counts.active:
+            ended = None
+        elif top is not None and (top.ended is not None or not top.is_group):
+            ended = top.ended
+        elif self.is_deleted or not self.parts or (life.bound is not None and not told.is_held):
+            ended = life.ended or self.changed
         else:
-            self.ended = None
+            ended = None
+        if ended is not None:
+            life.move_to(Stage.ENDED, ended)
+            life.ended = ended
+            return
+        stage = stage_of(self._needed(told), counts.on_nodes, counts.running, is_held=told.is_held)
+        reached = Stage.SCHEDULING + (life.bound is not None) + (life.started is not None)
+        life.move_to(min(stage, Stage(reached)), self.changed)  # `_note_start` has the times of first steps
+
+    def _note_demand(self, told: _Told, *, had_nodes: bool) -> None:
+        """If the log saw it late, it has wanted all its GPUs from its creation until it had nodes.
+
+        Once it has had nodes, only a queue keeps its controller from making Pods.
+        """
+        life, accounts, gpus = self.life, self.accounts, self.counts.gpus_waiting
+        if life.bound is None or told.is_held:
+            gpus += max(0, told.gpus - self.counts.gpus_present - self.counts.gpus_succeeded)
+        if accounts.wants_since is None:
+            accounts.wants, accounts.wants_since = 0 if told.is_paused else self.gpus, 0
+        if life.bound is not None and not had_nodes:
+            accounts.want(0, life.bound)
+        is_over = told.is_paused or self.is_deleted or life.ended is not None
+        accounts.want(0 if is_over else gpus, life.ended or self.changed)
 
     def _date_ended_pods(self) -> None:
         """A Pod has ended before a successor was made, and at the latest with its Job or its job."""
         made = sorted(pod.created for pod in self.pods.values())
-        for period in sorted(self.undated, key=lambda each: each.begin):
-            index = bisect_right(made, period.begin)
-            has_successor = index < len(made) and made[index] < (period.end or LATEST)
-            end = made.pop(index) if has_successor else period.end or self.ended
-            if end is not None and end > period.begin:
-                _extend(self.allocated, Period(period.begin, end, period.gpus))
-        self.undated = ()
-
-    def _want(self, gpus: int, at: int) -> None:
-        if gpus != self.wants:
-            since = self.wants_since or 0
-            if self.wants and since < at:
-                self.waiting.append(Period(since, at, self.wants))
-            self.wants, self.wants_since = gpus, max(since, at)
+        undated = [(pod.charged, subject, pod) for subject, pod in self.pods.items() if pod.is_undated]
+        for begin, subject, pod in sorted(undated):
+            index, end = bisect_right(made, begin), self.end_by_job(pod)
+            if index < len(made) and made[index] < end:
+                end = made.pop(index)
+            self.pods[subject] = replace(pod, released=(self.life.ended or begin) if end == LATEST else end)
+        self.counts.undated = 0
 
     def unsettled_copy(self) -> "TrackedJob":
         """A copy that `settle` and `row` may change."""
         other = copy(self)
-        other.preempted, other.allocated = [*self.preempted], [*self.allocated]
-        other.waiting = [*self.waiting]
+        other.life, other.accounts = copy(self.life), self.accounts.copy()
+        if self.counts.undated:
+            other.pods, other.counts = dict(self.pods), copy(self.counts)
         return other
 
-    def row(self, queue: str) -> JobRow:
-        """Its row, once it is settled. It adds what is still open to its own lists."""
-        created = self.born if self.created is None else self.created
-        bound, started = self.bound, self.started
-        on_nodes = (pod for pod in self.pods.values() if pod.stage == ON_NODE)
-        for pod in on_nodes if self.counts[ON_NODE] else ():
-            if pod.preempted is not None:
-                self._note_victim(pod.preempted, pod.bound or 0)
-            if pod.gpus:
-                _extend(self.allocated, Period(pod.bound or 0, None, pod.gpus))
-        if self.wants:
-            self.waiting.append(Period(self.wants_since or 0, None, self.wants))
-        until = None
-        if started is None:  # it has wanted nothing yet, or has run although the log lacks enough of its Pods
-            tops = [part for part in self.parts.values() if part.is_top]
-            ran = [top.ran for top in tops if top.ran is not None]
-            if ran or (self.created is None and not any(top.pods for top in tops)):
-                seen = [pod.started for pod in self.pods.values() if pod.started is not None]
-                until = started = max(created, self.admitted or 0, min(seen or ran or [0]))
-        admitted = self.admitted or (None if self.was_held else created)
-        if started is not None:
-            started = max(started, created)
-            bound = started if bound is None else min(bound, started)
-        if bound is not None:
-            bound = max(bound, created)
-            admitted = bound if admitted is None else min(admitted, bound)
-        admitted = None if admitted is None else max(admitted, created)
-        ended = None if self.ended is None else max(self.ended, started or bound or admitted or created)
-        waiting = (
-            Period(
-                max(each.begin, created),
-                each.end if until is None else min(each.end or until, until),
-                each.gpus,
-            )
-            for each in self.waiting
-        )
+    def note_run(self) -> None:
+        """Its object can say that it has run, although the log lacks enough of its Pods."""
+        ran = [part.ran for part in self.parts.values() if part.is_top and part.ran is not None]
+        if ran and self.life.started is None:
+            life, seen = self.life, _nth(1, (pod.started for pod in self.pods.values()))
+            at, ended = max(life.created, self.was_queued * (life.admitted or 0), seen or ran[0]), life.ended
+            life.move_to(Stage.RUNNING, at)
+            if ended is not None:
+                life.move_to(Stage.ENDED, ended)
+            self.accounts.want(0, at)
+            waiting = self.accounts.waiting
+            waiting[:] = [replace(each, end=min(each.end or at, at)) for each in waiting]
+
+    @property
+    def is_run(self) -> bool:
+        """False for a service that is scaled to zero."""
+        return self.has_begun or any(part.is_top and part.pods for part in self.parts.values())
+
+    def row(self, queue: str, of_namespace: Mapping[str, str]) -> JobRow:
+        """Its row, once it is settled. It adds what is still open to its own accounts."""
+        self.note_run()
+        accounts = self.accounts
+        life = (self.life if self.was_queued else replace(self.life, admitted=0)).in_order()
+        for pod in self.pods.values():
+            accounts.add_pod(pod)
+            if pod.stage == ON_NODE:
+                accounts.add_victim(pod)
+        if accounts.wants:
+            accounts.waiting.append(Period(accounts.wants_since or 0, None, accounts.wants))
+        waiting = (Period(max(each.begin, life.created), each.end, each.gpus) for each in accounts.waiting)
         kind, namespace, name = self.subject.split("/", 2)
         return JobRow(
-            *(self.id, kind, namespace, name, queue, self.gpus, created, admitted, bound, started, ended),
-            preempted=tuple(sorted(self.preempted)),
-            allocated=tuple(self.allocated),
-            lost=tuple(self.lost),
+            *(self.id, kind, namespace, name, queue, self.gpus),
+            *(life.created, life.admitted, life.bound, life.started, life.ended),
+            preempted=tuple(sorted(accounts.preempted)),
+            allocated=tuple(accounts.allocated),
+            lost=tuple(accounts.lost),
             waiting=tuple(each for each in waiting if each.end is None or each.begin < each.end),
             needs=self.needs,
+            stage=life.stage,
+            serves=self.serves,
+            asks=self.asks,
+            labels={**of_namespace, **self.labels},
+            unknown=accounts.unknown,
         )
 
 
-def _extend(periods: list[Period], new: Period) -> None:
-    """The Pods of a gang often have the same period, and then share one."""
-    if periods and (last := periods[-1]).begin == new.begin and last.end == new.end:
-        periods[-1] = Period(new.begin, new.end, last.gpus + new.gpus)
-    else:
-        periods.append(new)
-
-
-def _shorten(periods: list[Period], old: Period, end: int) -> None:
-    """Let `old`, which may share one of `periods` with other Pods, last only until `end`."""
-    for index, each in enumerate(periods):
-        if (each.begin, each.end) == (old.begin, old.end):
-            both = Period(old.begin, old.end, each.gpus - old.gpus), Period(old.begin, end, old.gpus)
-            periods[index : index + 1] = [one for one in both if one.gpus and one.begin < (one.end or 0)]
-            return
+def _nth(number: int, times: Iterable[int | None]) -> int | None:
+    """When so many of `times` had come; None if fewer have."""
+    known = sorted(each for each in times if each is not None)
+    return known[number - 1] if len(known) >= number else None

@@ -3,6 +3,8 @@
 from collections.abc import Sequence
 from typing import Final
 
+from ganger.domain.gpus.cards import CARD, Gpus
+
 NO_QUEUE: Final = "(none)"
 
 _BY_MOST_GPUS: Final = {0: "0", 1: "1", 4: "2-4", 8: "5-8", 32: "9-32"}
@@ -10,10 +12,10 @@ SIZES: Final = (*_BY_MOST_GPUS.values(), "33+")
 """The smallest first."""
 
 
-def size_of(gpus: int) -> str:
-    """The one of `SIZES` for a job with so many GPUs."""
+def size_of(gpus: Gpus) -> str:
+    """The one of `SIZES` for a job with so many GPUs. A part of a card counts as 1."""
     for most, size in _BY_MOST_GPUS.items():
-        if gpus <= most:
+        if gpus <= most * CARD:
             return size
     return SIZES[-1]
 

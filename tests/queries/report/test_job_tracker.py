@@ -13,12 +13,14 @@ import zstandard
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical, decode_line
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.report.rows import capacity_periods
 from ganger.queries.report.tracker import JobTracker
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
@@ -65,7 +67,11 @@ def steps(row, begin=BEGIN):
 
 
 def gpu_seconds(periods, end=None):
-    return sum(((each.end or end) - each.begin) * each.gpus for each in periods) // SECOND
+    return sum(((each.end or end) - each.begin) * each.gpus for each in periods) // SECOND // CARD
+
+
+def allocatable(capacity):
+    return sum(each.gpus for each in capacity_periods(capacity) if each.end is None) / CARD
 
 
 def pod(name, by, created, started=None, phase="Running"):
@@ -110,7 +116,7 @@ def watched(*changes):
 def test_a_record_of_kueue_agrees_with_what_its_kubelets_noted():
     rows, capacity = followed(day())
     noted = list(csv.DictReader((DAY / "reclaim.csv").read_text().splitlines()))
-    assert [(row.name, row.queue, row.gpus) for row in rows] == [
+    assert [(row.name, row.queue, row.gpus / CARD) for row in rows] == [
         (each["job"], each["team"], int(each["pods"]) * int(each["gpus"])) for each in noted
     ]
     for row, each in zip(rows, noted, strict=True):
@@ -118,10 +124,10 @@ def test_a_record_of_kueue_agrees_with_what_its_kubelets_noted():
             waited = float(each[step]) - float(each["submitted"])
             assert (getattr(row, step) - row.created) / SECOND == pytest.approx(waited, abs=0.5)
         useful = gpu_seconds(row.allocated) - gpu_seconds(row.lost)
-        assert useful == pytest.approx(int(each["runs"]) * row.gpus, abs=row.gpus)
+        assert useful == pytest.approx(int(each["runs"]) * row.gpus / CARD, abs=row.gpus / CARD)
     # Kueue's own counts. It evicted j090 and j097 before they started.
     assert [len(row.preempted) for row in rows] == [0, 1, 1, 1, 2]
-    assert capacity[-1].gpus == 64
+    assert allocatable(capacity) == 64
 
 
 @settings(max_examples=15)
@@ -135,7 +141,7 @@ def test_nothing_is_kept_of_jobs_that_have_ended():
     tracker = JobTracker(None, State())
     tracker.follow(day())
     assert (len(tracker.take_closed()[0]), tracker.open_rows()) == (5, [])
-    assert len(tracker.save()) < 300
+    assert b"team" not in tracker.save()
 
 
 @pytest.mark.parametrize(
@@ -169,7 +175,7 @@ def test_a_simulated_gang_is_preempted_once_and_loses_its_time():
     assert (low.preempted, gpu_seconds(low.lost)) == ((begin + 100 * SECOND,), 1600)
     assert (high.ended - high.started, gpu_seconds(high.allocated)) == (50 * SECOND, 800)
     assert steps(huge, begin) == (100, 100, None, None, None)
-    assert (gpu_seconds(huge.waiting, cluster.now), capacity[-1].gpus) == (900, 16)
+    assert (gpu_seconds(huge.waiting, cluster.now), allocatable(capacity)) == (900, 16)
 
 
 def test_gpus_of_a_dra_driver_count_under_any_policy():
@@ -182,7 +188,11 @@ def test_gpus_of_a_dra_driver_count_under_any_policy():
     )
     cluster.submit(job("p", 0, resourceClaims=[{"name": "c", "resourceClaimName": "c"}]))
     (row,), capacity = followed(cluster.events)
-    assert (row.gpus, [each.gpus for each in row.allocated], capacity[-1].gpus) == (3, [3], 4)
+    assert (row.gpus / CARD, [each.gpus / CARD for each in row.allocated], allocatable(capacity)) == (
+        3,
+        [3],
+        4,
+    )
 
 
 @pytest.mark.parametrize("path", sorted(TESTS.glob("releases/*/*.db.xz")), ids=lambda path: path.name)
@@ -194,7 +204,7 @@ def test_in_the_stores_of_releases_the_gpus_in_use_are_those_of_the_state(tmp_pa
     for event in events:
         tracker.follow([event])
         held = sum(each.gpus for row in tracker.open_rows() for each in row.allocated if each.end is None)
-        assert held == sum(tracker.state.gpu.in_use.values())
+        assert held / CARD == sum(tracker.state.gpu.in_use.values())
 
 
 def test_a_job_that_its_user_suspends_waits_for_no_gpus():
@@ -217,13 +227,13 @@ def test_a_job_that_its_user_suspends_waits_for_no_gpus():
 def test_a_job_without_pods_wants_the_gpus_of_its_template(resources, gpus):
     template = {"spec": {"containers": [{"name": "main", "resources": resources}]}}
     (row,) = watched((0, batch_job(template=template, parallelism=3)))
-    assert (steps(row), row.gpus) == ((0, 0, None, None, None), gpus)
+    assert (steps(row), row.gpus / CARD) == ((0, 0, None, None, None), gpus)
 
 
 def test_a_job_needs_its_parallelism_also_if_its_pods_come_first():
     train = batch_job(template=TEMPLATE, parallelism=2, completions=10)
     (row,) = watched((1, pod("a", train, 1, 1)), (5, train), (20, pod("b", train, 20, 20)))
-    assert (steps(row), row.gpus) == ((0, 0, 20, 20, None), 4)
+    assert (steps(row), row.gpus / CARD) == ((0, 0, 20, 20, None), 4)
 
 
 def test_a_name_that_is_used_again_is_another_job():
@@ -244,12 +254,12 @@ def test_a_pod_that_was_never_seen_running_has_started():
     assert (steps(row), gpu_seconds(row.allocated)) == ((0, 0, 10, 10, 16), 10)
 
 
-def test_a_cron_job_waits_from_its_first_run():
+def test_a_job_of_a_cron_job_waits_from_its_own_creation():
     nightly = made("CronJob", "nightly", schedule="@daily", jobTemplate={"spec": {"template": TEMPLATE}})
     run = batch_job("nightly-1", by=nightly, template=TEMPLATE)
     run["metadata"]["creationTimestamp"] = time(900)
     (row,) = watched((0, nightly), (900, run), (905, pod("a", run, 905, 905)))
-    assert (row.kind, steps(row), gpu_seconds(row.waiting)) == ("CronJob", (900, 900, 905, 905, None), 10)
+    assert (row.kind, steps(row), gpu_seconds(row.waiting)) == ("Job", (900, 900, 905, 905, None), 10)
 
 
 @pytest.mark.parametrize(("pod_seen", "job_seen"), [(900, 900), (900, 901), (901, 900)])
@@ -269,8 +279,8 @@ def test_a_listed_cron_job_has_no_gpus_between_its_runs(tmp_path):
         run = complete(batch_job(f"nightly-{at}", by=nightly, template=TEMPLATE), at + 60)
         objects += [run, pod(f"pod-{at}", run, at, at + 10, "Succeeded")]
     with observed(tmp_path, added(*objects), listed=True) as cluster:
-        (row,), _ = followed(events_of(cluster))
-    assert gpu_seconds(row.allocated) == 2 * (50 + 50)
+        rows, _ = followed(events_of(cluster))
+    assert [gpu_seconds(row.allocated) for row in rows] == [2 * 50, 2 * 50]
 
 
 def test_a_list_has_the_times_of_its_objects(tmp_path):
@@ -287,4 +297,4 @@ def test_a_list_has_the_times_of_its_objects(tmp_path):
         "emptied": (0, 0, 0, 0, 50),
         "serve": (9000, 9000, 9005, 9005, None),
     }
-    assert (rows[0].gpus, gpu_seconds(rows[0].allocated)) == (4, 2 * (90 + 130 + 199 + 149))
+    assert (rows[0].gpus / CARD, gpu_seconds(rows[0].allocated)) == (4, 2 * (90 + 130 + 199 + 149))

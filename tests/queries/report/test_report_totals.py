@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from msgspec.structs import astuple
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
 from ganger.queries.report.report import report_of
 from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
@@ -22,7 +23,7 @@ H = 3600 * SECOND
 def _job(name, namespace, gpus, *hours, queue="", preempted=False):
     """`hours` are those of its creation, admission, binding, start and end, as far as it came."""
     times = [None if each is None else each * H for each in (*hours, *[None] * (5 - len(hours)))]
-    created, _, bound, _, ended = times
+    (created, _, bound, _, ended), gpus = times, gpus * CARD
     allocated = () if bound is None else (Period(bound, ended, gpus),)
     waiting = (Period(created, ended if bound is None else bound, gpus),)
     lost = allocated if preempted else ()
@@ -40,14 +41,14 @@ DAY = Projection(
         _job("gave-up", "a", 1, 5, None, None, None, 7),
         _job("waits", "a", 2, 7, 8),
     ],
-    capacity=[Capacity(0, 8), Capacity(9 * H, 16)],
+    capacity=[Capacity(0, 8 * CARD), Capacity(9 * H, 16 * CARD)],
 )
 
 
 def test_a_day_by_hand():
     report = report_of(DAY)
     # `second` waits for 3 hours beside 2 free GPUs, and `waits` for 1 hour with its 2 beside 8.
-    assert astuple(report.gpu_hours) == (9 * 8 + 16, 24 + 48, 6 + 2, 6 + 8, 24)
+    assert astuple(report.gpu_hours) == (9 * 8 + 16, 24 + 48, 6 + 2, 6 + 8, 24, 0, 0)
     groups = [(*astuple(each)[:5], *astuple(each.wait_hours)) for each in (*report.groups, report.total)]
     assert groups == [
         ("b", 1, 0, 0, 48, 2, 1, 1),
@@ -83,7 +84,9 @@ def test_percentiles_of_the_waits_of_1_to_100_seconds():
 
 
 def test_the_edges_of_sizes():
-    assert list(map(size_of, (0, 1, 2, 4, 5, 8, 9, 32, 33))) == "0 1 2-4 2-4 5-8 5-8 9-32 9-32 33+".split()
+    assert [
+        size_of(int(each * CARD)) for each in (0, 0.5, 1, 2, 4, 5, 8, 9, 32, 33)
+    ] == "0 1 1 2-4 2-4 5-8 5-8 9-32 9-32 33+".split()
 
 
 @pytest.mark.parametrize(
@@ -119,7 +122,7 @@ def _projections(draw):
         namespace, queue = draw(st.sampled_from("ab")), draw(st.sampled_from(["", "q", "r"]))
         jobs.append(_job(str(number), namespace, gpus, *hours, queue=queue, preempted=number % 2 == 1))
     steps = draw(st.dictionaries(st.integers(0, 20), st.integers(0, 64), max_size=3))
-    return Projection(2 * H, 20 * H, jobs, [Capacity(at * H, steps[at]) for at in sorted(steps)])
+    return Projection(2 * H, 20 * H, jobs, [Capacity(at * H, steps[at] * CARD) for at in sorted(steps)])
 
 
 def _sums(group):
@@ -158,4 +161,6 @@ def test_gpu_hours_are_those_counted_hour_by_hour(projection, shown):
         )
 
     counted = map(sum, zip(*map(figures, range(projection.begin, projection.end, H)), strict=True))
-    assert astuple(report_of(projection, is_shown=lambda each: each in shown).gpu_hours) == tuple(counted)
+    assert astuple(report_of(projection, is_shown=lambda each: each in shown).gpu_hours)[:5] == tuple(
+        each / CARD for each in counted
+    )

@@ -1,0 +1,207 @@
+"""Which run of which job each Pod, group and object is a *member* of.
+
+A member is filed when it is first seen, by the rules of `job_of`. Objects arrive in any order, so a member is
+filed again when its group or an owner arrives later. A job that loses its last member in that way never was
+one, and leaves its past to the other job.
+"""
+
+from collections.abc import Iterable
+from functools import lru_cache, partial
+from operator import attrgetter
+from typing import Final
+
+import msgspec
+
+from ganger.domain.kube.kinds import POD
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.state import State
+from ganger.live.jobs.owners import Maker
+from ganger.live.jobs.ownership import OwnerLines
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.jobs.viewing import root_of
+from ganger.live.reading.other_kinds import other_kind_named
+from ganger.queries.report.parts import Part
+from ganger.queries.report.pod_life import ON_NODE, PodLife
+from ganger.queries.report.tracked_job import TrackedJob
+
+REPEATING: Final = frozenset({"CronJob", "CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
+"""The kinds whose objects only make jobs. Each of those is a run of its own."""
+
+
+class OpenJobs(msgspec.Struct):
+    """By their ids. `unsettled` are the ids of those that events with the last time have changed."""
+
+    jobs: dict[str, TrackedJob] = {}
+    unsettled: dict[str, None] = {}
+    last_id: int = 0
+
+
+class Filing:
+    """Changes `kept`. `job_of` has the job of each member, by its subject."""
+
+    def __init__(self, state: State, kept: OpenJobs) -> None:
+        self._state, self._kept = state, kept
+        self.job_of = {each: job for job in kept.jobs.values() for each in (*job.pods, *job.parts)}
+        self._named: dict[str, list[TrackedJob]] = {}
+        self._awaiting: dict[str, list[TrackedJob]] = {}
+        for job in kept.jobs.values():
+            self._named.setdefault(job.subject, []).append(job)
+            for pod in job.awaited:
+                self._awaiting.setdefault(pod, []).append(job)
+
+    @property
+    def jobs(self) -> Iterable[TrackedJob]:
+        return self._kept.jobs.values()
+
+    def touch(self, job: TrackedJob, at: int) -> None:
+        self._kept.unsettled[job.id] = None
+        if at > job.changed:
+            job.changed = at
+
+    def job_for(self, subject: str, maker: Maker) -> TrackedJob:
+        """The job of a member. That of the object of a job has itself as its `maker`."""
+        if not (maker.owners or maker.labels):
+            return self._job_without_owner(subject)
+        namespace, unseen = subject.split("/")[1], list[str]()
+        if maker.owners and subject not in self.job_of:  # most often the owner is a member already
+            kind, name, uid = maker.owners[0]
+            owner = f"{kind}/{namespace}/{name}"
+            job = self.job_of.get(owner) if "." in kind else None
+            if job is not None and job.parts[owner].maker.owners[0].uid == uid:
+                return job
+
+        def maker_of(pod: str) -> Maker | None:
+            if pod not in self.job_of:
+                unseen.append(pod)
+                return None
+            return self.job_of[pod].pods[pod].maker
+
+        node = OwnerLines(namespace, partial(self._object, namespace), maker_of).owning(maker)
+        if node is None:
+            job = self._job_without_owner(subject)
+        else:
+            *below, top = node.line
+            run = below[-1] if below and top.ref.kind in REPEATING else top
+            job = self._job_named(f"{run.ref.kind}/{namespace}/{run.ref.name}", run.owner.uid)
+            if run is not top and top.read is not None:
+                job.labels = (top.read.manifest["metadata"].get("labels") or {}) | job.labels
+        for pod in unseen:
+            if pod not in job.awaited:
+                job.awaited += (pod,)
+                self._awaiting.setdefault(pod, []).append(job)
+        return job
+
+    def _job_without_owner(self, subject: str) -> TrackedJob:
+        state, (kind, _, key) = self._state, subject.partition("/")
+        record = state.pods[key] if kind == POD.name else state.groups_of(kind)[key]
+        if isinstance(record, Pod) and (job := self.job_of.get(f"{POD_GROUP}/{record.group}")) is not None:
+            return job
+        root = root_of(state, record) or record
+        return self.job_of.get(root.subject) or self._job_named(root.subject, root.uid)
+
+    def _object(self, namespace: str, named: tuple[str, str]) -> ReadObject | None:
+        kind, name = named
+        found = self._state.read_objects.get(kind, {}).get(f"{namespace}/{name}")
+        return found if found is not None and is_job_kind(kind) else None
+
+    def _job_named(self, subject: str, uid: str) -> TrackedJob:
+        """With another uid, a name is that of another job."""
+        for job in reversed(self._named.get(subject, ())):
+            if job.uid == uid or not uid or not (job.uid or job.is_deleted):
+                job.uid = job.uid or uid
+                return job
+        return self._new_job(subject, uid)
+
+    def _new_job(self, subject: str, uid: str) -> TrackedJob:
+        self._kept.last_id += 1
+        job = TrackedJob(f"{self._state.position}-{self._kept.last_id}", subject, uid)
+        self._kept.jobs[job.id] = job
+        self._named.setdefault(subject, []).append(job)
+        return job
+
+    def file(self, subject: str, member: PodLife | Part, job: TrackedJob) -> None:
+        self.job_of[subject] = job
+        job.add(subject, member)
+        latest = member.released or member.bound if isinstance(member, PodLife) else None
+        self.touch(job, latest or member.created)
+        if self._awaiting:
+            for early in sorted(self._awaiting.pop(subject, ()), key=attrgetter("id")):
+                early.awaited = tuple(each for each in early.awaited if each != subject)
+                for each in (*early.parts, *early.pods):
+                    self.file_again(each)
+
+    def file_again(self, subject: str, new: TrackedJob | None = None) -> None:
+        if (old := self.job_of.get(subject)) is None:
+            return
+        member = old.pods.get(subject) or old.parts[subject]
+        new = new or self.job_for(subject, member.maker)
+        if new is old:
+            return
+        self._take_out(subject, old, 0)
+        if isinstance(member, Part):
+            member.is_top = False
+        self.file(subject, member, new)
+        self.touch(new, old.changed)
+        new.labels, new.asks = old.labels | new.labels, tuple(dict.fromkeys(new.asks + old.asks))
+        if not (old.pods or old.parts):
+            new.accounts.take_over(old.accounts)
+            new.is_service |= old.is_service
+            new.is_old_service |= old.is_old_service
+            self._kept.unsettled.pop(old.id)
+            self.forget(old)
+
+    def gather(self, subject: str, uid: str, job: TrackedJob) -> None:
+        """The object `subject` has come. What was filed under its name before belongs to its `job`."""
+        for early in [each for each in self._named.get(subject, ()) if each.uid in ("", uid)]:
+            for member in (*early.parts, *early.pods):
+                self.file_again(member, job)
+
+    def end_run(self, job: TrackedJob, at: int) -> None:
+        """A service is scaled to zero. Its Pods stay with this run, and its parts wait for the next one."""
+        self._settle_start(job)
+        following, job.is_deleted = self._new_job(job.subject, job.uid), True
+        following.labels = job.labels
+        for subject, part in list(job.parts.items()):
+            self._take_out(subject, job, at)
+            part.is_standing, part.admitted = True, 0
+            self.file(subject, part, following)
+
+    def gone(self, subject: str, at: int) -> None:
+        if (job := self.job_of.get(subject)) is None:
+            return
+        self._settle_start(job)
+        pod = job.pods.get(subject)
+        if pod is None and job.parts[subject].is_top:
+            job.is_deleted = True
+            job.note_run()
+        self._take_out(subject, job, at)
+        if pod is not None:
+            if pod.stage == ON_NODE:
+                pod.released = at
+                job.accounts.add_victim(pod)
+            job.accounts.add_pod(pod)
+
+    def _settle_start(self, job: TrackedJob) -> None:
+        """It may have started at this very time, with a member that is about to go."""
+        if (job.life.started is None or job.counts.undated) and job.id in self._kept.unsettled:
+            job.settle()
+
+    def _take_out(self, subject: str, job: TrackedJob, at: int) -> None:
+        del self.job_of[subject]
+        if job.parts.pop(subject, None) is None:
+            job.counts.add(job.pods.pop(subject), -1)
+        self.touch(job, at)
+
+    def forget(self, job: TrackedJob) -> None:
+        del self._kept.jobs[job.id]
+        for subject in (*job.pods, *job.parts):
+            del self.job_of[subject]
+        for index, key in ((self._named, job.subject), *((self._awaiting, pod) for pod in job.awaited)):
+            if others := [each for each in index.pop(key) if each is not job]:
+                index[key] = others
+
+
+@lru_cache(maxsize=1024)
+def is_job_kind(kind: str) -> bool:
+    return kind in READER_OF or other_kind_named(kind) is not None

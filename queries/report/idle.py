@@ -1,0 +1,132 @@
+"""The GPUs that were free while jobs waited that could have used them.
+
+At each time, that is the most that the waiting jobs could take of the free GPUs on ready, schedulable nodes:
+a maximum flow. Jobs with equal needs are one source, and nodes that the same jobs could use are one sink.
+"""
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from typing import TypeAlias
+
+from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.needs import Need
+from ganger.queries.report.flow import Flow
+from ganger.queries.report.rows import Capacity, Health, JobRow, Period, lasting
+
+_Asks: TypeAlias = tuple[Need, ...]
+_Sinks: TypeAlias = tuple[tuple[str, Gpus, int], ...]
+"""Of a node: for all its GPUs, or those of each resource, how many there are and the number of their sink."""
+
+
+def idle_time(
+    capacity: Sequence[Capacity], jobs: Sequence[JobRow], waiting: Iterable[JobRow], window: tuple[int, int]
+) -> int:
+    """GPUs times microseconds. All `jobs` take GPUs, and only the `waiting` ones ask for them."""
+    sources: dict[_Asks, int] = {}
+    wanted, used = (
+        defaultdict[int, list[tuple[int, Gpus]]](list),
+        defaultdict[int, list[tuple[Period, Gpus]]](list),
+    )
+    for job in waiting:
+        for period in job.waiting:
+            for at, sign in _edges(period, window):
+                wanted[at].append((sources.setdefault(job.asks, len(sources)), sign * period.gpus))
+    if not wanted:
+        return 0
+    for job in jobs:
+        for period in job.allocated:
+            for at, sign in _edges(period, window):
+                used[at].append((period, sign * period.gpus))
+    flow, steps = Flow(), defaultdict[int, list[tuple[str, _Sinks]]](list)
+    reach = _Reach(list(sources), flow)
+    for step, period in lasting(capacity):
+        for at, _ in list(_edges(period, window))[:1]:
+            steps[at].append((step.node, reach.sinks_of(step)))
+
+    nodes, total, before = defaultdict[str, _Node](_Node), 0, window[0]
+    for at in sorted({*wanted, *used, *steps}):
+        total, before = total + flow.most() * (at - before), at
+        for name, sinks in steps.get(at, ()):
+            nodes[name].change(flow, sinks, "", 0)
+        for period, gpus in used.get(at, ()):
+            node = nodes[period.node]
+            node.change(flow, node.sinks, period.resource, gpus)
+        for source, gpus in wanted.get(at, ()):
+            flow.add_to_source(source, gpus)
+    return total
+
+
+def _edges(period: Period, window: tuple[int, int]) -> tuple[tuple[int, int], ...]:
+    """When its part in `window` begins and ends, with 1 and -1."""
+    begin = max(period.begin, window[0])
+    end = window[1] if period.end is None else min(period.end, window[1])
+    return ((begin, 1), (end, -1)) if begin < end else ()
+
+
+class _Node:
+    """Gives its free GPUs to its sinks. Its Pods can have more than it offers, if it has lost GPUs."""
+
+    __slots__ = ("_used", "sinks")
+
+    def __init__(self) -> None:
+        self.sinks: _Sinks = ()
+        self._used: defaultdict[str, Gpus] = defaultdict(int)
+
+    def change(self, flow: Flow, sinks: _Sinks, resource: str, more_used: Gpus) -> None:
+        before = self._free()
+        self.sinks = sinks
+        for key in {"", resource}:
+            self._used[key] += more_used
+        for sink, gpus in self._free():
+            flow.add_to_sink(sink, gpus)
+        for sink, gpus in before:
+            flow.add_to_sink(sink, -gpus)
+
+    def _free(self) -> list[tuple[int, Gpus]]:
+        return [(sink, gpus - self._used[key]) for key, gpus, sink in self.sinks if gpus > self._used[key]]
+
+
+class _Reach:
+    """Which of the `sources` could use a node. Equal nodes are looked at once."""
+
+    def __init__(self, sources: Sequence[_Asks], flow: Flow) -> None:
+        self._flow = flow
+        self._sinks: dict[tuple[int, ...], int] = {}
+        self._known: dict[object, _Sinks] = {}
+        self._by_label = defaultdict[tuple[str, str] | None, list[tuple[int, Need]]](list)
+        for source, asks in enumerate(sources):
+            for need in asks or (Need(),):
+                self._by_label[need.node_selector[0] if need.node_selector else None].append((source, need))
+        self._names_nodes = any(need.names_nodes for asks in sources for need in asks)
+
+    def sinks_of(self, step: Capacity) -> _Sinks:
+        if step.health is not Health.SCHEDULABLE or not step.gpus:
+            return ()
+        kind = (
+            self._names_nodes and step.node,
+            step.gpus,
+            step.offers,
+            step.labels,
+            step.taints,
+            step.by_resource,
+        )
+        if kind not in self._known:
+            self._known[kind] = tuple(self._find(step))
+        return self._known[kind]
+
+    def _find(self, step: Capacity) -> Iterator[tuple[str, Gpus, int]]:
+        labels, offers = dict(step.labels), dict(step.offers)
+        near = (each for label in (None, *step.labels) for each in self._by_label.get(label, ()))
+        met = [
+            (source, need) for source, need in near if need.is_met_by(step.node, labels, step.taints, offers)
+        ]
+        for resource, gpus in step.by_resource or (("", step.gpus),):
+            users = {
+                each
+                for each, need in met
+                if not (resource and need.amounts) or resource in dict(need.amounts)
+            }
+            if key := tuple(sorted(users)):
+                if key not in self._sinks:
+                    self._sinks[key] = self._flow.new_sink(key)
+                yield resource, gpus, self._sinks[key]

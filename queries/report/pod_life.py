@@ -1,0 +1,130 @@
+"""A Pod of a job: when it got its node, ran and ended, and which GPUs it had meanwhile.
+
+All times follow one rule, that of `Seen.when`.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.gpus.counts import NO_GPUS, PodGpus
+from ganger.domain.gpus.fractions import GpuFraction
+from ganger.domain.kube.times import SECOND
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.owners import Maker
+from ganger.queries.report.rows import Period
+
+_ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
+
+
+class Seen(NamedTuple):
+    """The log saw a change `at` a time. That is late if the object's own time is over `slack` earlier."""
+
+    at: int
+    slack: int = 2 * SECOND
+
+    def when(self, own: int | None) -> int:
+        """The log's time is finer than an object's whole seconds, but is wrong for a list or after a gap."""
+        return own if own is not None and own < self.at - self.slack else self.at
+
+
+GATED, PENDING, ON_NODE, SUCCEEDED, OVER = STAGES = range(5)
+"""Of a Pod. One that is OVER has failed, or is being deleted without a node."""
+
+_ENDED: Final = {"Succeeded": SUCCEEDED, "Failed": OVER}
+
+
+class PodLife(msgspec.Struct, array_like=True, gc=False):
+    """It has had its `gpus` on `node` from `charged` until `released`, and others `before`.
+
+    `released` is None for a Pod that had ended when it was first seen, until its job finds a time. It
+    `is_exact` if it is the Pod's `finishedAt`. `preempted` is when it became a victim. It `is_leaving` if it
+    failed or is being deleted, and `may_not_have_run` if it failed before the log saw it run.
+    """
+
+    maker: Maker
+    created: int
+    group: str | None = None
+    fraction: GpuFraction | None = None
+    stage: int = OVER
+    gpus: PodGpus = NO_GPUS
+    node: str = ""
+    bound: int | None = None
+    started: int | None = None
+    preempted: int | None = None
+    is_leaving: bool = False
+    may_not_have_run: bool = False
+    charged: int = 0
+    released: int | None = None
+    is_exact: bool = False
+    before: tuple[Period, ...] = ()
+
+    @property
+    def runs(self) -> bool:
+        """Or has succeeded."""
+        return self.started is not None and self.stage <= SUCCEEDED
+
+    @property
+    def is_undated(self) -> bool:
+        return self.stage > ON_NODE and self.released is None and bool(self.node)
+
+    def read(self, pod: Pod, seen: Seen, finished: int | None = None) -> None:
+        """`finished` is the Pod's own time of its end."""
+        was_seen = self.stage <= ON_NODE
+        self.is_leaving = pod.phase == "Failed" or pod.deletion is not None
+        if pod.node is None:
+            self.charge(self.gpus, seen.at)  # its binding may have failed
+            self.node, self.bound = "", None
+            waits = GATED if _ADMISSION_GATE in pod.spec.gates else PENDING
+            self.stage = OVER if self.is_leaving or pod.terminal else waits
+            return
+        self.node, self.stage = pod.node, _ENDED.get(pod.phase, ON_NODE)
+        if self.started is None:
+            self._read_start(pod, seen)
+        if self.stage > ON_NODE and self.released is None and (was_seen or finished is not None):
+            self.released, self.is_exact = seen.when(finished), finished is not None
+
+    def _read_start(self, pod: Pod, seen: Seen) -> None:
+        """A `startTime` tells when the kubelet took the Pod. It dates the start if the log missed that."""
+        phase, own = pod.phase, pod.started_us
+        if phase == "Failed" and self.may_not_have_run:
+            return
+        self.may_not_have_run = phase == "Failed"
+        has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
+        if self.bound is None or self.bound == seen.at:
+            taken = seen.when(pod.created_us if own is None and has_run and self.bound is None else own)
+            self.bound = max(self.created, min(taken, pod.condition.since) if pod.condition else taken)
+            self.started, self.charged = max(self.bound, taken) if has_run else None, self.bound
+        elif has_run:
+            self.started = seen.at if phase == "Running" else max(self.bound, own or 0)
+
+    def read_failure(self, status: Mapping[str, Any]) -> None:
+        """A Pod has not run if its kubelet rejected it, or if none of its main containers has begun."""
+        containers = status.get("containerStatuses") or ()
+        states = ((each.get(field) or {}) for each in containers for field in ("state", "lastState"))
+        has_begun = any((each or {}).get("startedAt") for state in states for each in state.values())
+        if self.may_not_have_run and (containers or status.get("reason")) and not has_begun:
+            self.started = None
+
+    def charge(self, gpus: PodGpus, at: int) -> None:
+        """From `at` on, it has these."""
+        if self.node and self.stage == ON_NODE:
+            self.before += tuple(self._periods(at))
+            self.charged = at
+        self.gpus = gpus
+
+    def periods(self) -> tuple[Period, ...]:
+        """All in which it had GPUs."""
+        if not self.node or self.is_undated:
+            return self.before
+        return (*self.before, *self._periods(self.released))
+
+    def _periods(self, end: int | None) -> Iterator[Period]:
+        gpus = self.gpus
+        if gpus.need is None or (end is not None and end <= self.charged):
+            return
+        resource = gpus.need.amounts[0][0] if gpus.need.amounts else ""
+        for claim, amount in (("", gpus.own), *gpus.shared):
+            if amount:
+                yield Period(self.charged, end, amount, self.node, gpus.model, resource, claim)

@@ -1,0 +1,119 @@
+"""The GPUs of each node over time, and whether Pods could use them."""
+
+from collections.abc import Iterable
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from ganger.domain.gpus.counts import GpuCounts
+from ganger.domain.gpus.needs import Need
+from ganger.domain.kube.node_readiness import is_ready
+from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
+from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import moment
+from ganger.queries.report.rows import Capacity, Health
+
+
+class NodeSteps(msgspec.Struct):
+    """`steps` were not handed over yet. `latest` has those that still count of each node with GPUs.
+
+    `not_ready` has since when a node is so, 0 if that is unknown. `selected` are the keys of the labels that
+    jobs have selected. It is `in_first_list` until a node changes while the log watches.
+    """
+
+    steps: list[Capacity] = []
+    latest: dict[str, list[Capacity]] = {}
+    not_ready: dict[str, int] = {}
+    selected: list[str] = []
+    node_of_slice: dict[str, str] = {}
+    in_first_list: bool = True
+
+
+class _Status(msgspec.Struct):
+    conditions: list[dict[str, Any]] | None = None
+
+
+class _Node(msgspec.Struct):
+    status: _Status | None = None
+
+
+class TrackedNodes:
+    """Changes `kept`. `counts` has the GPUs of the State as it is now."""
+
+    def __init__(self, state: State, kept: NodeSteps) -> None:
+        self._state, self.kept, self.counts = state, kept, GpuCounts(state)
+
+    def read_readiness(self, node: str, manifest: msgspec.Raw | bytes) -> None:
+        """A simulated kubelet starts Pods on every node."""
+        state, status = self._state, msgspec.json.decode(manifest, type=_Node).status
+        conditions = (status and status.conditions) or []
+        if state.observed is None or is_ready(conditions, state.nodes.facts(node).taints):
+            self.kept.not_ready.pop(node, None)
+            return
+        times = (each.get("lastTransitionTime") for each in conditions if each.get("type") == "Ready")
+        try:
+            self.kept.not_ready[node] = moment(next(times, None), 0)
+        except ValueError:  # a file can have any text there, which then tells nothing
+            self.kept.not_ready[node] = 0
+
+    def count(self, nodes: list[str], at: int, *, is_late: bool) -> set[str]:
+        """Note what `nodes` have now. Returns those on which the GPUs of Pods may count otherwise.
+
+        A list does not tell of nodes that are gone. So those of the first list count from the time 0.
+        """
+        kept, changed = self.kept, set()
+        self.counts.forget(nodes)
+        for node in nodes:
+            new, old = self._step(node, at), kept.latest.get(node, [Capacity(at, 0, node)])[-1]
+            if new == replace(old, at=at):
+                continue
+            if new.gpus and (new.gpus, new.model, new.offers) != (old.gpus, old.model, old.offers):
+                changed.add(node)
+            kept.in_first_list &= is_late
+            self._add(node, self._from_the_beginning(new) if kept.in_first_list else [new])
+        return changed
+
+    def select(self, needs: Iterable[Need]) -> None:
+        """Steps keep only the labels that these or earlier needs read."""
+        kept = self.kept
+        if keys := {key for need in needs for key in need.label_keys() if key not in kept.selected}:
+            kept.selected = sorted({*kept.selected, *keys})
+            for node, steps in list(kept.latest.items()):
+                if (labels := self._labels(node)) != steps[-1].labels:
+                    self._add(node, [replace(each, labels=labels) for each in steps])
+
+    def _add(self, node: str, steps: list[Capacity]) -> None:
+        self.kept.steps += steps
+        self.kept.latest[node] = steps
+        if not steps[-1].gpus:
+            del self.kept.latest[node]
+
+    def _from_the_beginning(self, step: Capacity) -> list[Capacity]:
+        """A node that is not ready was so only since its condition changed."""
+        if not (since := min(self.kept.not_ready.get(step.node, 0), step.at)):
+            return [replace(step, at=0)]
+        taints = tuple(each for each in step.taints if each.key not in NOT_READY_TAINTS)
+        health = Health(self._state.nodes.facts(step.node).unschedulable)
+        return [replace(step, at=0, health=health, taints=taints), replace(step, at=since)]
+
+    def _step(self, node: str, at: int) -> Capacity:
+        if node not in self._state.node_records:
+            self.kept.not_ready.pop(node, None)
+        if not (cards := self.counts.of_node(node)).total:
+            return Capacity(at, 0, node)
+        facts = self._state.nodes.facts(node)
+        is_cordoned = facts.unschedulable or any(each.key == CORDON_KEY for each in facts.taints)
+        return Capacity(
+            *(at, cards.total, node, cards.model),
+            health=Health.NOT_READY if node in self.kept.not_ready else Health(is_cordoned),
+            offers=cards.offers,
+            labels=self._labels(node),
+            taints=facts.taints,
+            by_resource=tuple(cards.by_resource().items()),
+            unknown=tuple(name for name, share in cards.shares if share.cards and not share.known),
+        )
+
+    def _labels(self, node: str) -> tuple[tuple[str, str], ...]:
+        labels = self._state.nodes.facts(node).labels
+        return tuple((key, labels[key]) for key in self.kept.selected if key in labels)

@@ -1,0 +1,179 @@
+"""What the events of Pods do to their jobs."""
+
+from collections.abc import Collection
+from functools import lru_cache
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+
+from ganger.domain.gpus.fractions import GpuFraction, fraction_in, may_have_fraction
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.state import State
+from ganger.live.jobs.owners import Maker
+from ganger.live.jobs.viewing import root_of
+from ganger.queries.observed_preemptions import PREEMPTION_REASONS
+from ganger.queries.report.filing import Filing
+from ganger.queries.report.pod_life import ON_NODE, PodLife, Seen
+from ganger.queries.report.tracked_job import TrackedJob
+from ganger.queries.report.tracked_nodes import TrackedNodes
+
+_OLD_US: Final = 3600 * SECOND
+_SERVICES: Final = ("Deployment/", "LeaderWorkerSet/", "ReplicaSet/", "StatefulSet/")
+_SERVING_OWNERS: Final = ("DaemonSet", "ReplicaSet", "StatefulSet")
+_MOST_ASKS: Final = 16
+"""Different Pods of one job. A job with more could use at least the nodes of these."""
+
+
+class _Metadata(msgspec.Struct, gc=False, rename={"owners": "ownerReferences"}):
+    owners: msgspec.Raw = msgspec.Raw(b"[]")
+    annotations: msgspec.Raw = msgspec.Raw(b"null")
+
+
+class _Manifest(msgspec.Struct, gc=False):
+    metadata: _Metadata
+
+
+_decode: Final = msgspec.json.Decoder(_Manifest).decode
+
+
+class TrackedPods:
+    """`seen` is when the log saw the events that are noted."""
+
+    def __init__(self, state: State, filing: Filing, nodes: TrackedNodes, seen: Seen) -> None:
+        self._state, self._filing, self._nodes, self.seen = state, filing, nodes, seen
+
+    def added(self, added: ev.PodAdded) -> None:
+        pod, metadata = self._state.pods[added.key], _decode(added.object).metadata
+        fraction = _fraction(bytes(metadata.annotations)) if may_have_fraction(pod.spec) else None
+        self.add(pod, _maker(bytes(metadata.owners), pod.labels), fraction, added.finished)
+
+    def add(
+        self, pod: Pod, maker: Maker, fraction: GpuFraction | None, finished: int | None = None
+    ) -> PodLife:
+        life = PodLife(maker, self.seen.when(pod.created_us), pod.group, fraction)
+        life.gpus = self._nodes.counts.of_pod(pod, fraction)
+        life.read(pod, self.seen, finished)
+        job = self._filing.job_for(pod.subject, maker)
+        if not job.pods:
+            job.labels, job.asks = dict(pod.labels) | job.labels, job.asks if job.life.bound else ()
+        self._ask(job, life)
+        if maker.owners:
+            kind = maker.owners[0].kind
+            job.is_service |= kind in _SERVING_OWNERS
+            job.is_old_service |= kind == "DaemonSet" or is_old_service(job.subject, life.created, self.seen)
+        self._filing.file(pod.subject, life, job)
+        if maker.owners:
+            self._adopt_group(pod)
+        return life
+
+    def _ask(self, job: TrackedJob, life: PodLife) -> None:
+        if (need := life.gpus.need) is not None and need not in job.asks and len(job.asks) < _MOST_ASKS:
+            job.asks += (need,)
+            self._nodes.select((need,))
+
+    def _adopt_group(self, pod: Pod) -> None:
+        """A group without an owner belongs to the job that makes its Pods."""
+        job_of = self._filing.job_of
+        job = job_of.get(pod.subject)
+        if job is None or pod.group is None or job_of.get(f"{POD_GROUP}/{pod.group}") is job:
+            return
+        root = root_of(self._state, pod)
+        own = None if root is None else job_of.get(root.subject)
+        if root is not None and own is not None and own.subject == root.subject and not own.pods:
+            for subject in list(own.parts):
+                self._filing.file_again(subject, job)
+
+    def updated(self, updated: ev.PodUpdated) -> None:
+        if (life := self.changed(updated.key, updated.finished)) is None:
+            return
+        if updated.spared:
+            life.preempted = None
+        had_owner, pod = bool(life.maker.owners), self._state.pods[updated.key]
+        if updated.object is not UNSET and not had_owner:
+            life.maker = _maker(bytes(_decode(updated.object).metadata.owners), pod.labels)
+        if updated.group not in (None, life.group) or (life.maker.owners and not had_owner):
+            life.group = updated.group or life.group
+            self.join_group(pod)
+
+    def join_group(self, pod: Pod) -> None:
+        self._filing.file_again(pod.subject)
+        self._adopt_group(pod)
+
+    def changed(self, key: str, finished: int | None = None) -> PodLife | None:
+        subject = f"Pod/{key}"
+        if (job := self._filing.job_of.get(subject)) is None:
+            return None
+        life, pod = job.pods[subject], self._state.pods[key]
+        stage, started = life.stage, life.started
+        job.counts.add(life, -1)
+        if life.bound is None:  # it may have got its node, or its claims
+            had_gpus, life.gpus = life.gpus.need is not None, self._nodes.counts.of_pod(pod, life.fraction)
+            if not had_gpus:
+                self._ask(job, life)
+        life.read(pod, self.seen, finished)
+        job.counts.add(life, 1)
+        if stage != life.stage or started != life.started:
+            if stage <= ON_NODE < life.stage and life.node:
+                job.correct_ends((life,))
+                job.accounts.add_victim(life)
+            ended = life.released if life.is_exact else None
+            self._filing.touch(job, life.bound or 0 if life.stage == ON_NODE else ended or self.seen.at)
+        return life
+
+    def evicted(self, evicted: ev.PodEvicted) -> None:
+        if (life := self.changed(evicted.pod)) is not None and not evicted.released:
+            life.preempted = self.seen.when(evicted.at)
+
+    def verdict(self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved) -> None:
+        if verdict.status != "True":
+            life.preempted = None if verdict.condition == DISRUPTION_TARGET else life.preempted
+        elif verdict.reason in PREEMPTION_REASONS and life.preempted is None:
+            life.preempted = self.seen.when(verdict.since)
+            if life.stage > ON_NODE and life.node:  # its end was seen first
+                job.accounts.add_victim(life)
+
+    def in_trouble(self, key: str, found: ReadObject) -> None:
+        """`found` is the PodStatus of the Pod `key`."""
+        job = self._filing.job_of.get(subject := f"Pod/{key}")
+        if job is not None and (life := job.pods[subject]).may_not_have_run:
+            job.counts.add(life, -1)
+            life.read_failure(found.manifest["status"])
+            job.counts.add(life, 1)
+
+    def recount(self, key: str) -> None:
+        """The node of this Pod has changed, or one of its claims has."""
+        job = self._filing.job_of.get(subject := f"Pod/{key}")
+        if job is None or (life := job.pods[subject]).stage > ON_NODE:
+            return
+        if (gpus := self._nodes.counts.of_pod(self._state.pods[key], life.fraction)) != life.gpus:
+            job.counts.add(life, -1)
+            life.charge(gpus, self.seen.at)
+            job.counts.add(life, 1)
+            self._ask(job, life)
+            self._filing.touch(job, self.seen.at)
+
+    def recount_on(self, nodes: Collection[str]) -> None:
+        for job in self._filing.jobs:
+            for subject, life in job.pods.items():
+                if life.node in nodes:
+                    self.recount(subject.partition("/")[2])
+
+
+def is_old_service(subject: str, created: int, seen: Seen) -> bool:
+    """Whether the log first sees a service so late that its first Pods may have been replaced."""
+    return created < seen.at - _OLD_US and subject.startswith(_SERVICES)
+
+
+@lru_cache(maxsize=1024)
+def _maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> Maker:
+    """The Pods of one template share it."""
+    return Maker.of({"ownerReferences": msgspec.json.decode(owners), "labels": dict(labels)})
+
+
+@lru_cache(maxsize=1024)
+def _fraction(annotations: bytes) -> GpuFraction | None:
+    return fraction_in(msgspec.json.decode(annotations))
