@@ -10,13 +10,18 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.gpu_names import gpu_devices_in
+from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.counts import GpuCounts
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import Event, NodeAdded
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.quota.objects import KueuePodSet
+from ganger.domain.state.objects import SchedulingSpec
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_node, read_template
 from ganger.replay.simulating.traces import NAMESPACE, Trace
 from ganger.worker.clocks import START
@@ -82,6 +87,11 @@ class Workload(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether the run time of its Pods counts only from when all that it needs have nodes."""
     is_loose: bool = False
     """Whether it is no gang under `kube-scheduler`, which knows no Workload and binds each Pod that fits."""
+    reclaims: bool = True
+    """Whether Pods that have ended return their quota before the job has ended."""
+    create_us: int | None = None
+    release_us: int | None = None
+    """Its own `Delays`, where the record has them."""
 
 
 class QueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -104,6 +114,8 @@ class Delays(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """From the end of its Pods until its quota is free."""
     evict_us: int = 0
     """From its eviction until its Pods are gone and its quota is free."""
+    requeue_us: int = 0
+    """From when quota is free until Kueue tries the Workloads again that it has put aside."""
 
 
 class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
@@ -112,7 +124,8 @@ class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
     Its `pods` are submitted together, when it could first be tried. Its wait begins `delay_us` before that,
     while its Pods are made or gated, and ends when as many as it `needs` have nodes. Only then does it gain
     its `later` Pods. `waited_us` is its real wait; None if it never started, or that is not known.
-    A job with a `workload` comes when it is created, and its wait counts from then.
+    A job with a `workload` comes when it is created, and its wait counts from then. One that never started
+    and has ended is `deleted_after_us`, which counts from its submission.
     """
 
     name: str
@@ -127,6 +140,7 @@ class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
     groups: tuple[Group, ...] = ()
     waited_us: int | None = None
     workload: Workload | None = None
+    deleted_after_us: int | None = None
 
     @property
     def is_in_place(self) -> bool:
@@ -134,12 +148,24 @@ class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
         return sum(each.count for each in self.pods if each.node is not None) >= self.needs
 
 
+class NodeChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A node from this time on. `manifest` is JSON; None: it is deleted. It had so many `pods` then."""
+
+    at_us: int
+    manifest: bytes | None
+    pods: int = 0
+
+
 class Node(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The manifest of a node in JSON, and the templates of its static Pods and those of DaemonSets."""
+    """The usual manifest of a node in JSON, and the templates of its static Pods and those of DaemonSets.
+
+    With a `history`, it exists only from the first change on. Without one, it is always as usual.
+    """
 
     name: str
     manifest: bytes
     daemons: tuple[int, ...] = ()
+    history: tuple[NodeChange, ...] = ()
 
 
 class Load(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,6 +184,8 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     left_out: dict[str, int] = {}
     left_out_without_gpus: dict[str, int] = {}
     """How many of `left_out` are known to need no GPUs, by the same reasons. A goal doubts all others."""
+    with_fractions: int = 0
+    """So many jobs ask for a part of a GPU by an annotation. In a run they have no GPUs."""
     end_us: int | None = None
     """The end of the record. A job that had not started by then has waited at least so long."""
     limits: tuple[str, ...] = ()
@@ -165,18 +193,27 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     """In the order of time. Without any, no job waits for admission."""
     fair_sharing: bool = False
     delays: Delays = Delays()
+    gpu_resources: tuple[str, ...] = ()
+    """The cluster's setting `gpuResources`."""
 
     def shapes(self) -> dict[int, PodShape]:
         """That of each template of a Pod, by its number."""
-        numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
-        by_spec = {
-            spec: read_template(spec).shape for spec in {self.templates[each].spec for each in numbers}
-        }
-        return {each: by_spec[self.templates[each].spec] for each in numbers}
+        return {number: spec.shape for number, spec in self._specs().items()}
 
-    def gpus(self) -> Iterator[int]:
-        """What each job requests."""
-        of_pod = {number: gpu_devices_in(shape.requests) for number, shape in self.shapes().items()}
+    def _specs(self) -> dict[int, SchedulingSpec]:
+        numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
+        read = {spec: read_template(spec) for spec in {self.templates[each].spec for each in numbers}}
+        return {each: read[self.templates[each].spec] for each in numbers}
+
+    def gpus(self) -> Iterator[Gpus]:
+        """What each job requests. The nodes tell what part of a card that is."""
+        added = (NodeAdded(key=each.name, object=msgspec.Raw(each.manifest)) for each in self.nodes)
+        fold(state := State(), [Event(position, 0, each) for position, each in enumerate(added, 1)])
+        state.gpu_claims.named = self.gpu_resources
+        counts = GpuCounts(state)
+        of_pod = {
+            n: counts.of_spec(self.templates[n].namespace, spec).own for n, spec in self._specs().items()
+        }
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
 
     def have_gpus(self) -> Iterator[bool]:
@@ -185,7 +222,7 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         return map(bool, replace(self, jobs=whole).gpus())
 
     def sped_up(self, factor: int | Fraction) -> "Load":
-        """Jobs arrive `factor` times as fast, and run as long as before."""
+        """Jobs arrive, and nodes and queues change, `factor` times as fast. Jobs run as long as before."""
 
         def sooner(at: int) -> int:
             return at if at < self.begin_us else self.begin_us + (at - self.begin_us) // factor
@@ -197,7 +234,13 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
             for job in self.jobs
         )
         queues = (replace(change, at_us=sooner(change.at_us)) for change in self.queues)
-        return self if factor == 1 else replace(self, jobs=tuple(jobs), queues=tuple(queues))
+        nodes = (
+            replace(node, history=tuple(replace(each, at_us=sooner(each.at_us)) for each in node.history))
+            for node in self.nodes
+        )
+        return (
+            self if factor == 1 else replace(self, jobs=tuple(jobs), queues=tuple(queues), nodes=tuple(nodes))
+        )
 
 
 class Templates(dict[Template, int]):
@@ -289,7 +332,8 @@ def load_of_trace(trace: Trace) -> Load:
 
 def without_misfits(load: Load) -> Load:
     """`load` without the jobs that have a Pod which fits no node. Raises CannotPlan if no job is left."""
-    nodes = [read_node(msgspec.Raw(each.manifest)) for each in load.nodes]
+    manifests = {each.manifest for node in load.nodes for each in node.history or (node,)}
+    nodes = [read_node(msgspec.Raw(each)) for each in manifests if each is not None]
     shapes = load.shapes()
     fitting = {shape for shape in set(shapes.values()) if any(could_have(node, shape) for node in nodes)}
     jobs: dict[bool, list[Job]] = {True: [], False: []}

@@ -1,13 +1,17 @@
-"""The nodes of a run: those of one kind vary in number, and all others stay."""
+"""The nodes of a run: those of one kind vary in number, and all others are as recorded.
+
+A number of nodes means that so many are in service for the whole run, whenever the real ones came and went.
+"""
 
 from collections import Counter
-from collections.abc import Hashable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate, cycle, islice
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.gpus.cards import MODEL_LABELS, model_of
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
 from ganger.domain.kube.times import LATEST
@@ -16,11 +20,9 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended
 from ganger.replay.planning.load import CannotPlan, Load, Node
-from ganger.replay.simulating.trace_jobs import GPU_MODEL
 from ganger.replay.simulating.traces import node_manifest, without_limits
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
-_MODELS: Final = (GPU_MODEL, "nvidia.com/gpu.product", "cloud.google.com/gke-accelerator")
 _SHOWN: Final = 3
 
 
@@ -55,31 +57,89 @@ def with_nodes_like(load: Load, has: Mapping[str, str], most: int | None = None)
 def pool_like(load: Load, like: str | None) -> tuple[int, ...]:
     """The numbers of the nodes that are like the one with this name. Without a name, all must be alike.
 
-    Nodes are alike if they agree in resources, taints, GPU model, and the labels that Pods select.
+    Nodes are alike if they usually agree in resources, taints, GPU model, and the labels that Pods select.
+    Of nodes that came and went, the pool has the first ones: as many as there were at one time.
     """
-    selected = sorted({*_selected_labels(load), *_MODELS} - {_HOSTNAME})
-    kinds: dict[Hashable, list[int]] = {}
-    for number, node in enumerate(load.nodes):
-        kinds.setdefault(_kind(read_node(msgspec.Raw(node.manifest)), selected), []).append(number)
-    pools = sorted(kinds.values(), key=len, reverse=True)
-    for pool in pools:
-        if (like is None and len(pools) == 1) or any(load.nodes[each].name == like for each in pool):
-            return tuple(pool)
-    some = ", ".join(f"{load.nodes[pool[0]].name} ({len(pool)} like it)" for pool in pools[:_SHOWN])
-    problem = f"there are {len(pools)} kinds of node" if like is None else f"there is no node {like!r}"
+    kinds = sorted(_kinds(load), key=len, reverse=True)
+    for kind in kinds:
+        if (like is None and len(kinds) == 1) or any(load.nodes[each].name == like for each in kind):
+            return _at_most(load, kind)
+    some = ", ".join(
+        f"{load.nodes[kind[0]].name} ({len(_at_most(load, kind))} like it)" for kind in kinds[:_SHOWN]
+    )
+    problem = f"there are {len(kinds)} kinds of node" if like is None else f"there is no node {like!r}"
     raise CannotPlan(f"{problem}: say with --like which kind varies, such as {some}")
 
 
+def nodes_at_most(load: Load) -> tuple[int, ...]:
+    """The pool of a plan in which no kind varies."""
+    return _at_most(load, range(len(load.nodes)))
+
+
+def has_changed(load: Load, pool: tuple[int, ...]) -> bool:
+    """Whether a node of the kind of `pool` came, went or changed."""
+    return any(load.nodes[each].history for each in _with_successors(load, pool))
+
+
 def what_nodes_counts(load: Load, pool: tuple[int, ...]) -> str | None:
-    """A sentence on the column NODES; None if it counts all nodes."""
-    if not (others := len(load.nodes) - len(pool)):
-        return None
-    node = load.nodes[pool[0]]
-    labels = read_node(msgspec.Raw(node.manifest)).labels
-    model = next((f" ({labels[key]})" for key in _MODELS if key in labels), "")
-    return (
-        f"NODES counts the nodes like {node.name}{model}. Each run also has {so_many(others, 'other node')}."
-    )
+    """Sentences on the column NODES; None if it counts all nodes, and they never change."""
+    said, own = [], _with_successors(load, pool)
+    others = [number for number in range(len(load.nodes)) if number not in own]
+    if others and len(pool) < len(nodes_at_most(load)):
+        node, count = load.nodes[pool[0]], so_many(len(_at_most(load, others)), "other node")
+        model = model_of(read_node(msgspec.Raw(node.manifest)).labels)
+        count = f"up to {count}, as recorded" if any(load.nodes[each].history for each in others) else count
+        said.append(
+            f"NODES counts the nodes like {node.name}{model and f' ({model})'}. Each run also has {count}."
+        )
+    if has_changed(load, pool):
+        said.append(
+            f'With "up to {len(pool)}", nodes come, go and are cordoned as recorded. '
+            "With --nodes or --goal, so many nodes are in service for the whole run."
+        )
+    return " ".join(said) or None
+
+
+def nodes_of(load: Load, pool: tuple[int, ...], count: int) -> list[Node]:
+    """With `count` nodes of `pool`: its first ones, and then copies of them in turn, in the same racks."""
+    kept = set(pool[:count])
+    gone = _with_successors(load, pool) - kept
+    nodes = [
+        replace(node, history=()) if number in kept else node
+        for number, node in enumerate(load.nodes)
+        if number not in gone
+    ]
+    for number, each in enumerate(islice(cycle(pool), max(count - len(pool), 0)), 1):
+        name = f"{(node := load.nodes[each]).name}-more-{number:05}"
+        nodes.append(Node(name, renamed(node.manifest, name), node.daemons))
+    return nodes
+
+
+def renamed(manifest: bytes, name: str) -> bytes:
+    """The manifest of a node, for another node with this name."""
+    whole = msgspec.json.decode(manifest)
+    labels = {**(whole["metadata"].get("labels") or {}), _HOSTNAME: name}
+    return canonical({**whole, "metadata": {"name": name, "labels": labels}})
+
+
+def are_twins(one: NodeFacts, other: NodeFacts) -> bool:
+    """Whether only their names tell them apart."""
+    labels = sorted((one.labels.keys() | other.labels.keys()) - {_HOSTNAME})
+    return _kind(one, labels) == _kind(other, labels)
+
+
+def selects_by_name(load: Load) -> bool:
+    """Whether a Pod asks for a node by its name."""
+    terms = (term for shape in load.shapes().values() for term in shape.required or ())
+    return any(term.fields for term in terms) or _HOSTNAME in _selected_labels(load)
+
+
+def _kinds(load: Load) -> Iterable[list[int]]:
+    selected = sorted({*_selected_labels(load), *MODEL_LABELS} - {_HOSTNAME})
+    kinds: dict[Hashable, list[int]] = {}
+    for number, node in enumerate(load.nodes):
+        kinds.setdefault(_kind(read_node(msgspec.Raw(node.manifest)), selected), []).append(number)
+    return kinds.values()
 
 
 def _selected_labels(load: Load) -> Iterator[str]:
@@ -96,16 +156,18 @@ def _kind(node: NodeFacts, selected: list[str]) -> Hashable:
     return has.get(CPU), memory_gib, devices, node.taints, node.unschedulable, labels
 
 
-def nodes_of(load: Load, pool: tuple[int, ...], count: int) -> list[Node]:
-    """With `count` nodes of `pool`: its first ones, and then copies of them in turn, in the same racks."""
-    gone = set(pool[count:])
-    more = islice(cycle(pool), max(count - len(pool), 0))
-    copies = (_copy(load.nodes[each], f"more-{number:05}") for number, each in enumerate(more, 1))
-    return [*(node for number, node in enumerate(load.nodes) if number not in gone), *copies]
+def _with_successors(load: Load, pool: tuple[int, ...]) -> set[int]:
+    """`pool`, and the nodes of its kind that it lacks since they came later."""
+    own, kinds = set(pool), _kinds(load) if any(node.history for node in load.nodes) else ()
+    return own.union(*(kind for kind in kinds if not own.isdisjoint(kind)))
 
 
-def _copy(node: Node, suffix: str) -> Node:
-    manifest, name = msgspec.json.decode(node.manifest), f"{node.name}-{suffix}"
-    metadata = manifest["metadata"]
-    manifest["metadata"] = {"name": name, "labels": {**(metadata.get("labels") or {}), _HOSTNAME: name}}
-    return Node(name, canonical(manifest), node.daemons)
+def _at_most(load: Load, numbers: Sequence[int]) -> tuple[int, ...]:
+    """The first of `numbers`: as many as existed at one time."""
+    more = Counter[int]()
+    for node in (load.nodes[each] for each in numbers):
+        existed = False
+        for at, exists in [(each.at_us, each.manifest is not None) for each in node.history] or [(0, True)]:
+            more[at] += exists - existed
+            existed = exists
+    return tuple(numbers[: max(accumulate(more[at] for at in sorted(more)), default=0)])

@@ -46,6 +46,14 @@ class OwedNodes:
         if now > max(since, self._started_us.get(job, now)):
             self._longest_us[job] = max(self._longest_us.get(job, 0), now - since)
 
+    def forgive(self, key: Hashable) -> None:
+        """Its job is deleted."""
+        self._since.pop(key, None)
+
+    def __bool__(self) -> bool:
+        """Whether any Pod is owed a node now."""
+        return bool(self._since)
+
     def waits(self, names: list[str], among: Container[int] | None = None) -> PodWaits:
         """At the end of the run, of all jobs or those `among` these. `names` are by the number of a job."""
         among = range(len(names)) if among is None else among

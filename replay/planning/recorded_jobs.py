@@ -1,20 +1,21 @@
 """A job of a load, from its row in the report and the Pods that it had.
 
 The row says what the job is, when it was admitted, and when the Pods that it needs had nodes. The Pods that
-it had by then are its *members*, which a run submits together. A Pod that came later either replaced a member
-of a gang, which then runs longer, or is one of the job's `later` Pods.
+it had by then are its *members*, which a run submits together. A Pod that came later either replaced a
+member, or is one of the job's `later` Pods. A failed member of a gang runs until its successor ends. A
+preempted member runs as long as its successor, since a run makes its own victims.
 """
 
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass
-from heapq import heapify, heapreplace
+from heapq import heappop, heappush
 from statistics import median_low
 from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.gpu_names import gpu_devices_in
+from ganger.domain.gpus.cards import gpu_amounts
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
 from ganger.queries.report.rows import JobRow
@@ -34,7 +35,7 @@ _WITHOUT_LIKE_S: Final = 3600
 
 
 @dataclass(eq=False, slots=True)
-class Life:
+class RecordedPod:
     """A Pod, as it was when it was last seen. `template` is None for one that a run cannot have.
 
     It is `ready` when it exists without gates. One that `was_found` on a node is ready since its start.
@@ -43,7 +44,8 @@ class Life:
 
     pod: objects.Pod
     template: int | None
-    is_of_node: bool
+    daemon: str | None
+    """Of a Pod that comes with a node: the key of its DaemonSet, or its own."""
     was_found: bool
     ready_us: int = LATEST
     bound_us: int | None = None
@@ -51,6 +53,7 @@ class Life:
     """When it began to terminate, or ended."""
     ended_us: int | None = None
     has_succeeded: bool = False
+    was_preempted: bool = False
     job: str | None = None
     """The id of its row."""
     group: str | None = None
@@ -62,20 +65,24 @@ class Life:
     is_cut: bool = False
     """Whether an eviction from its queue ended it, so that its run time is not known."""
 
+    @property
+    def is_cut_short(self) -> bool:
+        return self.is_cut or self.was_preempted
+
 
 class RecordedJobs:
     """Makes the jobs of a log that is read from `begin` to `end`. `lives` are those of all its jobs."""
 
-    def __init__(self, lives: Iterable[Life], templates: Templates, begin: int, end: int) -> None:
+    def __init__(self, lives: Iterable[RecordedPod], templates: Templates, begin: int, end: int) -> None:
         self._templates, self.begin, self._end = templates, begin, end
         times: dict[object, list[int]] = {}
         for life in lives:
-            if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
+            if life.bound_us is not None and life.ended_us is not None and not life.is_cut_short:
                 for like in _likes(life):
                     times.setdefault(like, []).append(life.ended_us - life.bound_us)
         self._medians = {like: median_low(each) for like, each in times.items()}
 
-    def job(self, row: JobRow, lives: list[Life]) -> Job | None:
+    def job(self, row: JobRow, lives: list[RecordedPod]) -> Job | None:
         """None if it never had the Pods that it needs without gates."""
         begin, needs = self.begin, row.needs
         lives = sorted((each for each in lives if each.ready_us < LATEST), key=lambda each: each.ready_us)
@@ -126,11 +133,13 @@ class RecordedJobs:
                 for group, template in groups.values()
             ),
         )
-        if row.bound is None or job.is_in_place:
+        if job.is_in_place:
             return job
+        if row.bound is None:
+            return job if row.ended is None else replace(job, deleted_after_us=max(row.ended - submitted, 0))
         return replace(job, waited_us=max(row.bound - waits_from, 0))
 
-    def _pods(self, life: Life, numbers: dict[str, int], after_us: int) -> Pods:
+    def _pods(self, life: RecordedPod, numbers: dict[str, int], after_us: int) -> Pods:
         template, run_us, is_measured = life.template, self._run_time(life), life.pod.run_us is None
         assert template is not None
         if (limit_s := life.limit_s) is not None:
@@ -142,7 +151,7 @@ class RecordedJobs:
         node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
         return Pods(template, 1, run_us, group, node, since, is_measured, after_us, life.bound_us is not None)
 
-    def _run_time(self, life: Life) -> int | None:
+    def _run_time(self, life: RecordedPod) -> int | None:
         """None: for ever. If it is not known, it is the median of the most similar Pods that have ended."""
         if life.pod.run_us is not None:
             return life.pod.run_us
@@ -155,33 +164,38 @@ class RecordedJobs:
         return max(usual, 0 if life.bound_us is None else (life.ended_us or self._end) - life.bound_us)
 
 
-def _likes(life: Life) -> tuple[object, ...]:
-    """Pods are similar if they have the same spec, else if they have as many GPUs, else in any case."""
+def _likes(life: RecordedPod) -> tuple[object, ...]:
+    """Pods are similar if they have the same spec, else if they request the same GPUs, else in any case."""
     shape = life.pod.spec.shape
-    return shape, gpu_devices_in(shape.requests), None
+    return shape, gpu_amounts(shape.requests), None
 
 
-def _was_given_up(life: Life, complete: int, row: JobRow) -> bool:
+def _was_given_up(life: RecordedPod, complete: int, row: JobRow) -> bool:
     if life.ended_us is None or life.has_succeeded or life.is_cut:
         return False
     return life.ended_us < complete or (life.bound_us is None and row.bound is not None)
 
 
-def _without_successors(members: list[Life], later: list[Life]) -> list[Life]:
-    """The `later` Pods that replace no member of their PodGroup. A member ends with its successor."""
+def _without_successors(members: list[RecordedPod], later: list[RecordedPod]) -> list[RecordedPod]:
+    """The `later` Pods that replace neither a victim nor a member of their PodGroup."""
     leaving: dict[str | None, list[tuple[int, int]]] = {}
     for number, member in enumerate(members):
-        if member.groups:
-            leaving.setdefault(member.group, []).append((member.leaves_us, number))
-    for heap in leaving.values():
-        heapify(heap)
+        if member.groups or member.was_preempted:
+            heappush(leaving.setdefault(member.group, []), (member.leaves_us, number))
     others = []
     for life in later:
-        if (places := leaving.get(life.group)) and places[0][0] <= life.ready_us:
-            _, number = heapreplace(places, (life.leaves_us, places[0][1]))
-            members[number].ended_us = life.ended_us
-        else:
+        if not (places := leaving.get(life.group)) or places[0][0] > life.ready_us:
             others.append(life)
+            continue
+        member = members[number := heappop(places)[1]]
+        if member.was_preempted and member.bound_us is not None:
+            ran_us = None if life.bound_us is None or life.ended_us is None else life.ended_us - life.bound_us
+            member.ended_us = None if ran_us is None else member.bound_us + ran_us
+        else:
+            member.ended_us = life.ended_us
+        member.was_preempted = life.was_preempted
+        if member.groups or member.was_preempted:
+            heappush(places, (life.leaves_us, number))
     return others
 
 

@@ -8,7 +8,6 @@ import msgspec
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state import objects
 from ganger.domain.state.deadlines import longest_run
@@ -20,10 +19,12 @@ from ganger.domain.state.stored_manifests import (
     REQUIRED_TOPOLOGY,
     SYSTEM,
 )
+from ganger.queries.observed_preemptions import PREEMPTION_REASONS
 from ganger.queries.report.tracker import JobTracker
 from ganger.queries.times.moments import Moment
-from ganger.replay.planning.load import Job, Load, Node, Templates
-from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, Life, RecordedJobs
+from ganger.replay.planning.load import Job, Load, Templates
+from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
+from ganger.replay.planning.recorded_nodes import RecordedNodes
 from ganger.replay.planning.recorded_queues import RecordedQueues
 from ganger.replay.planning.recorded_workloads import RecordedWorkloads
 from ganger.worker.cluster import Cluster, first_state
@@ -54,15 +55,15 @@ class LoadReading:
         self._cluster, self._state, self._until = cluster, state, until
         self._tracker, self._templates = JobTracker(cluster, state), Templates()
         self._group_templates: dict[int, int] = {}
-        self._lives: dict[str, Life] = {}
+        self._lives: dict[str, RecordedPod] = {}
         """Of the Pods that have not ended, by key."""
-        self.of_jobs: list[Life] = []
+        self.of_jobs: list[RecordedPod] = []
         """Of all Pods but those that come with a node."""
         self._complete: set[str] = set()
         """The uids of the root groups that have had their quorum."""
-        self._nodes: list[tuple[str, int]] = []
-        self._daemons: dict[str, list[int]] = {}
-        self._has_volumes = self._has_domains = self._nodes_changed = False
+        self._nodes = RecordedNodes(state)
+        self._has_volumes = self._has_domains = False
+        self._with_fractions: set[str] = set()
         self._queues = RecordedQueues(state)
         self._workloads = RecordedWorkloads(self._tracker, self._templates, self._group_template)
         alive = [pod for pod in state.pods.values() if not pod.terminal]
@@ -72,10 +73,6 @@ class LoadReading:
 
     def see(self, event: ev.Event) -> None:
         payload, state = event.payload, self._state
-        if isinstance(payload, ev.NodeDeleted) or (
-            self._until is not None and event.at > self._until >= state.at
-        ):
-            self._keep_nodes()
         if isinstance(payload, ev.PodDeleted) and payload.key in self._lives:
             self._note_job(self._lives[payload.key])
         self._tracker.follow((event,))
@@ -93,28 +90,23 @@ class LoadReading:
                     members = state.members_of(leaf)
                     for key in (*members.bound, *members.pending, *members.foreign):
                         self._follow(key, event.at)
-            case ev.NodeAdded() | ev.NodeDeleted() if self.of_jobs:
-                self._nodes_changed = True
+            case ev.NodeAdded(key=key) | ev.NodeUpdated(key=key) | ev.NodeDeleted(key=key):
+                self._nodes.note(key)
+            case ev.PodEvicted(pod=key):
+                self._follow(key, event.at)
             case _:
                 pass
 
-    def _keep_nodes(self) -> None:
-        """A run has the nodes of the moment with the most, since an autoscaler takes idle ones away."""
-        state = self._state
-        if len(state.node_records) > len(self._nodes) and (self._until is None or state.at <= self._until):
-            self._nodes = [(name, record.manifest) for name, record in state.node_records.items()]
-            self._daemons = {}
-            for life in self._lives.values():
-                if life.is_of_node and life.pod.node is not None and life.template is not None:
-                    self._daemons.setdefault(life.pod.node, []).append(life.template)
-
     def _add(self, pod: objects.Pod, manifest: dict[str, Any], at: int) -> None:
         owners = manifest["metadata"].get("ownerReferences") or ()
-        is_of_node = any(each.get("kind") in _OF_NODES for each in owners)
-        life = self._lives[pod.key] = Life(
-            pod, self._template_of(pod, manifest), is_of_node, pod.node is not None
+        owner = next((each for each in owners if each.get("kind") in _OF_NODES), None)
+        daemon = owner and (
+            f"{pod.namespace}/{owner.get('name')}" if owner["kind"] == "DaemonSet" else pod.key
         )
-        if not is_of_node:
+        life = self._lives[pod.key] = RecordedPod(
+            pod, self._template_of(pod, manifest), daemon, pod.node is not None
+        )
+        if daemon is None:
             self.of_jobs.append(life)
         self._has_volumes |= pod.spec.volumes is not None
         if pod.node is not None:
@@ -135,6 +127,12 @@ class LoadReading:
         self._note_job(life)
         if pod is None or pod.terminal or pod.deletion is not None:
             life.leaves_us = min(life.leaves_us, at)
+        if pod is not None and not pod.terminal:  # an eviction can be called off
+            life.was_preempted = pod.disruption is not None and pod.disruption.reason in PREEMPTION_REASONS
+        if life.daemon is not None and life.template is not None and life.pod.node is not None:
+            self._nodes.note_daemon(
+                life.pod.node, life.daemon, None if life.leaves_us < LATEST else life.template
+            )
         if pod is None or pod.terminal:
             life.ended_us, life.has_succeeded = at, pod is not None and pod.phase == "Succeeded"
             del self._lives[key]
@@ -150,12 +148,12 @@ class LoadReading:
             life.bound_us = at
             self._keep_in_domain(life, pod.bound_to)
 
-    def _note_job(self, life: Life) -> None:
+    def _note_job(self, life: RecordedPod) -> None:
         """Its job and its deadline can change until the Pod has gone, since objects arrive in any order."""
         life.job = self._tracker.id_of(life.pod) or life.job
         life.limit_s = longest_run(self._state, life.pod) or life.limit_s
 
-    def _note_groups(self, life: Life, key: str) -> None:
+    def _note_groups(self, life: RecordedPod, key: str) -> None:
         life.group, chain = key, self._state.root_of(key)
         if chain.root is not None:
             life.groups = tuple((each, self._group_template(each)) for each in reversed(chain.groups))
@@ -164,7 +162,7 @@ class LoadReading:
             if (followers := chain.groups[0].followers_of(life.pod)) is not None:
                 life.leads_in = followers.topology_key
 
-    def _keep_in_domain(self, life: Life, node: str) -> None:
+    def _keep_in_domain(self, life: RecordedPod, node: str) -> None:
         """The followers of a leader select the domain of its node. So in a run, it has to go there too."""
         key, nodes = life.leads_in, self._state.nodes
         if key is not None and node in nodes and (domain := nodes.facts(node).labels.get(key)) is not None:
@@ -184,34 +182,34 @@ class LoadReading:
         return self._group_templates[group.manifest]
 
     def load(self, begin: int) -> Load:
-        self._keep_nodes()
         for life in self._lives.values():
             self._note_job(life)
         jobs, left_out, without_gpus = self._jobs(begin)
-        manifests = self._cluster.manifests_at([position for _, position in self._nodes])
+        # After the window, nodes matter only to the jobs that still wait.
+        starts = (job.submitted_us + (job.waited_us or 0) for job in jobs)
+        last = LATEST if self._until is None else max(self._until, *starts, 0)
         return Load(
             begin_us=begin,
-            nodes=tuple(
-                Node(name, canonical(manifests[position]), tuple(self._daemons.get(name, ())))
-                for name, position in self._nodes
-            ),
+            nodes=self._nodes.nodes(self._cluster, begin, last),
             templates=tuple(self._templates),
             jobs=tuple(sorted(jobs, key=lambda job: job.submitted_us)),
             is_recorded=True,
             left_out=left_out,
             left_out_without_gpus=without_gpus,
+            with_fractions=len(self._with_fractions),
             end_us=self._state.at,
             limits=tuple(self._limits()),
             queues=self._queues.changes(begin),
             fair_sharing=self._queues.fair_sharing,
             delays=self._workloads.delays(),
+            gpu_resources=self._state.gpu_claims.named,
         )
 
     def _jobs(self, begin: int) -> tuple[list[Job], Counter[str], Counter[str]]:
         """The jobs in the order of their first Pods, those left out by reason, and those without GPUs."""
         rows = {row.id: row for row in (*self._tracker.take_closed()[0], *self._tracker.open_rows())}
         until = LATEST if self._until is None else self._until
-        lives_of: dict[str | None, list[Life]] = {}
+        lives_of: dict[str | None, list[RecordedPod]] = {}
         for life in self.of_jobs:
             lives_of.setdefault(life.job, []).append(life)
         queued = self._workloads.of_jobs(lives_of) if self._queues.has_queues else {}
@@ -226,6 +224,8 @@ class LoadReading:
             is_complete = row.bound is not None or roots <= self._complete
             may_have_gpus = any(each.pod.spec.extended or each.pod.spec.entries for each in lives)
             left_out = unsure if row.gpus or may_have_gpus or not lives else without_gpus
+            if row.gpus and lives and not may_have_gpus:
+                self._with_fractions.add(row.id)
             if orphans := sum(each.group is not None and not each.groups for each in lives):
                 left_out["are Pods of a group that does not exist"] += orphans
             elif any(each.template is None for each in lives):
@@ -252,11 +252,6 @@ class LoadReading:
             *sorted(self._workloads.limits),
             *(["volumes: a Pod can go to any node"] if self._has_volumes else []),
             *(["exclusive topology: a job needs the racks that it had"] if self._has_domains else []),
-            *(
-                ["nodes that came and went: a run has the most that there were"]
-                if self._nodes_changed
-                else []
-            ),
         ]
 
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.times import LATEST
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.quota.objects import KueueWorkload
@@ -27,13 +27,17 @@ from ganger.live.observing.memberships import also_called
 from ganger.live.queues.kueue.reading import KueueReading
 from ganger.live.queues.kueue.workloads import admission_gates
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.report.parts import Seen
+from ganger.queries.report.pod_life import Seen
 from ganger.queries.report.rows import JobRow
 from ganger.queries.report.tracker import JobTracker
 from ganger.replay.planning.load import Delays, Job, Templates, Workload
-from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, Life, RecordedJobs
+from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
 
 _KIND: Final = KUEUE_WORKLOAD.name
+_RECLAIMING: Final = frozenset({"Job", "JobSet", "Pod", "TrainJob"})
+"""The owners of Workloads that can have reclaimable Pods. Source: Kueue 0.19, pkg/controller/jobs."""
+_REQUEUE_US: Final = SECOND
+"""Source: Kueue 0.19, requeueBatchPeriod."""
 
 
 @dataclass(eq=False, slots=True)
@@ -52,7 +56,7 @@ class Queued:
     is_running: bool = False
     evictions: list[list[int]] = field(default_factory=list)
     pauses: list[list[int]] = field(default_factory=list)
-    lives: list[Life] = field(default_factory=list)
+    lives: list[RecordedPod] = field(default_factory=list)
     is_whole_job: bool = True
 
     def read(self, whole: Section, seen: Seen) -> None:
@@ -75,10 +79,10 @@ class Queued:
     def is_paused(self) -> bool:
         return bool(self.pauses) and self.pauses[-1][1] == LATEST
 
-    def last_run(self) -> list[Life]:
+    def last_run(self) -> list[RecordedPod]:
         """The Pods of its last run. Marks those that an eviction has cut short, unless it ended the job."""
         ends = [free for _, free in self.evictions[: -1 if self.is_paused else None]]
-        runs: dict[int, list[Life]] = {}
+        runs: dict[int, list[RecordedPod]] = {}
         for life in (each for each in self.lives if each.ready_us < LATEST):
             runs.setdefault(number := bisect_right(ends, life.ready_us), []).append(life)
             life.is_cut = number < len(ends) and not life.has_succeeded
@@ -121,7 +125,7 @@ class RecordedWorkloads:
             queued.job = self._tracker.id_of(group) or queued.job
             queued.groups = ((group, self._group_template(group)),)
 
-    def of_jobs(self, lives_of: Mapping[str | None, list[Life]]) -> dict[str | None, list[Queued]]:
+    def of_jobs(self, lives_of: Mapping[str | None, list[RecordedPod]]) -> dict[str | None, list[Queued]]:
         """The Workloads of each row, with their Pods. It ends the following, as it changes the State."""
         self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
         self._reading = KueueReading(self._state)
@@ -136,7 +140,7 @@ class RecordedWorkloads:
             found[job] = self._with_pods(some, lives_of.get(job, []) if job else [])
         return found
 
-    def _with_pods(self, some: list[Queued], lives: list[Life]) -> list[Queued]:
+    def _with_pods(self, some: list[Queued], lives: list[RecordedPod]) -> list[Queued]:
         """Those of a job's Workloads that count. One that left without Pods was made anew, or is history."""
         by_key: dict[str, list[Queued]] = {}
         for each in some:
@@ -183,8 +187,7 @@ class RecordedWorkloads:
             if together and bound and life.bound_us and not life.was_found:
                 life.bound_us = max(life.bound_us, bound)
         job = recorded.job(replace(row, admitted=queued.admitted, bound=bound), lives)
-        if job is not None and row.created > begin:
-            self._measure(queued, row, job, lives)
+        delays = self._measure(queued, row, job, lives) if job is not None and row.created > begin else {}
         if job is None:
             lives = list(self._unmade_pods(queued, workload))
             if any(life.pod.spec.entries for life in lives):
@@ -198,16 +201,28 @@ class RecordedWorkloads:
         pauses = [*queued.pauses, *([[0, queued.created]] if queued.created > since + SEEN_LATE else [])]
         paused = sum(max(min(end, row.bound or LATEST) - max(start, since), 0) for start, end in pauses)
         comes = since + paused if paused else row.created
+        owners = {each.get("kind") for each in queued.found.manifest["metadata"].get("ownerReferences") or ()}
+        is_deleted = job.deleted_after_us is not None and row.bound is None
         return replace(
             job,
+            deleted_after_us=max((row.ended or 0) - comes, 0) if is_deleted else None,
             created_us=comes,
             submitted_us=comes,
             delay_us=paused,
             waited_us=None if row.bound is None or job.is_in_place else max(row.bound - since, 0),
-            workload=Workload(workload.queue, workload.priority, sets, together, self._state.others_decide),
+            workload=Workload(
+                workload.queue,
+                workload.priority,
+                sets,
+                together,
+                self._state.others_decide,
+                reclaims=owners <= _RECLAIMING,
+                create_us=delays.get("create_us"),
+                release_us=delays.get("release_us"),
+            ),
         )
 
-    def _unmade_pods(self, queued: Queued, workload: KueueWorkload) -> Iterator[Life]:
+    def _unmade_pods(self, queued: Queued, workload: KueueWorkload) -> Iterator[RecordedPod]:
         """Those of its templates. Like the Pods of an admitted job, they tolerate the taints of flavors."""
         state, flavors = self._state, self._reading.objects.flavors.values()
         tolerations = [{"key": x.key, "operator": "Exists"} for each in flavors for x in each.tolerations]
@@ -222,22 +237,28 @@ class RecordedWorkloads:
             at = queued.created
             pod = objects.Pod("", "", read_template(canonical(spec)), None, None, "Pending", 0, 0, 0, at, at)
             yield from (
-                Life(pod, template, False, False, at, groups=queued.groups) for _ in range(pods.count)
+                RecordedPod(pod, template, None, False, at, groups=queued.groups) for _ in range(pods.count)
             )
 
-    def _measure(self, queued: Queued, row: JobRow, job: Job, lives: list[Life]) -> None:
-        samples, ended = self._samples, max(life.ended_us or LATEST for life in lives)
-        samples["admit_us"].append(queued.created - row.created)
-        samples["evict_us"] += (free - start for start, free in queued.evictions if free < LATEST)
+    def _measure(self, queued: Queued, row: JobRow, job: Job, lives: list[RecordedPod]) -> dict[str, int]:
+        """The delays of one job, by their names in `Delays`. They also count for the medians."""
+        own, ended = (
+            {"admit_us": queued.created - row.created},
+            max(life.ended_us or LATEST for life in lives),
+        )
         if queued.admitted and not queued.evictions:
-            samples["create_us"].append(job.submitted_us - queued.admitted)
+            own["create_us"] = max(job.submitted_us - queued.admitted, 0)
         if queued.finished and ended < LATEST:
-            samples["release_us"].append(queued.finished - ended)
+            own["release_us"] = max(queued.finished - ended, 0)
+        for name, delay in own.items():
+            self._samples[name].append(delay)
+        self._samples["evict_us"] += (free - start for start, free in queued.evictions if free < LATEST)
+        return own
 
     def delays(self) -> Delays:
         """The medians of the jobs so far. If none was evicted, that takes as long as the end of a job."""
         known = {name: max(median_low(each), 0) for name, each in self._samples.items() if each}
-        return Delays(**{"evict_us": known.get("release_us", 0), **known})
+        return Delays(**{"evict_us": known.get("release_us", 0), **known}, requeue_us=_REQUEUE_US)
 
 
 def _name(queued: Queued) -> str:
@@ -249,7 +270,7 @@ def _end(periods: list[list[int]], at: int) -> None:
         periods[-1][1] = min(periods[-1][1], at)
 
 
-def _bound(lives: list[Life], needs: int) -> int | None:
+def _bound(lives: list[RecordedPod], needs: int) -> int | None:
     """When so many of them had got nodes."""
     times = sorted(each.bound_us for each in lives if each.bound_us is not None)
     return times[needs - 1] if 0 < needs <= len(times) else None

@@ -30,8 +30,12 @@ from ganger.worker.loop import Worker
 class SkippingWorker(Worker):
     """For virtual time: `Limits.seconds` does not end a run of decisions."""
 
-    skipped = 0
-    """How many attempts were not made, and so have no GroupAttempted."""
+    skipped = skipped_at = 0
+    """How many attempts were not made, and so have no GroupAttempted; and the time of the last one."""
+
+    def next_end(self) -> int | None:
+        """When a Pod next starts or ends."""
+        return self._kubelet.next_due(self.cluster.state)
 
     def decide_due(self) -> bool:
         """Nodes act between two runs of decisions, so a run must end exactly where that of Worker does."""
@@ -45,7 +49,7 @@ class SkippingWorker(Worker):
         may_fit = _bound(state)
         while entity is not None:
             if _skip(state, entity, may_fit, now):
-                self.skipped += 1
+                self.skipped, self.skipped_at = self.skipped + 1, now
                 events -= 1
             else:
                 decision = decide_for(state, entity, now)

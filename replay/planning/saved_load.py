@@ -65,7 +65,8 @@ def load_of_listed(source: Source, name: str) -> Load:
         **({f"cannot be read, such as {unread[0].key}": len(unread)} if unread else {}),
     }
     has_waits = bool(load.queues) or history.made < len(reading.of_jobs)
-    return replace(load, limits=limits, left_out=left_out, is_recorded=has_waits)
+    nodes = tuple(replace(each, history=()) for each in load.nodes)  # those that they replaced are not known
+    return replace(load, nodes=nodes, limits=limits, left_out=left_out, is_recorded=has_waits)
 
 
 class _History:

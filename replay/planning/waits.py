@@ -45,7 +45,7 @@ def groups_of(load: Load, waits: Mapping[int, int], by: str) -> tuple[GroupWaits
 
 
 def wait_seconds(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
-    """`waits` has the microseconds and the GPUs of each job."""
+    """`waits` has the microseconds and the GPUs of each job, in any unit."""
     if not waits:
         return WaitSeconds()
     ordered = sorted(wait for wait, _ in waits)

@@ -2,28 +2,21 @@
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from functools import partial
+from typing import Any
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.gpu_names import gpu_devices_in
+from ganger.domain.jobs.life import Life
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import (
-    Event,
-    GroupAttempted,
-    PodAdded,
-    PodBound,
-    PodUpdated,
-    SchedulerConfigured,
-)
+from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.queries.report.waits import percentile
-from ganger.replay.simulating.trace_jobs import GPU, Job, priority_class
+from ganger.replay.simulating.job_controller import JobController, SimulatedJob
+from ganger.replay.simulating.trace_jobs import Job, priority_class
 from ganger.replay.simulating.traces import Trace
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from ganger.worker.schedulable import Schedulable
 
 ACTOR = "trace"
 
@@ -46,7 +39,7 @@ class SimulationSummary:
 
     `longest` is the subject of the gang that waited longest, `first_rejection` the position of its first
     refused attempt (None if it was never refused). `gpu_permille` is the used part of the GPU time from the
-    first arrival to the last end, in thousandths; None without GPUs.
+    first event to the last, in thousandths; None without GPUs.
     """
 
     nodes: int
@@ -85,97 +78,87 @@ def simulate(
         )
     kept = trace.nodes[:nodes]
     jobs = [job for job in trace.jobs if job.duration_s is not None]
-    tally = _Tally(jobs)
-    cluster.listen(tally.observe)
-    worker = Worker(cluster)
+    simulation = _Simulation(cluster, clock)
     clock.advance_to(START)
     if config is not None and (config := config.for_scheduler(DEFAULT_SCHEDULER)) != cluster.state.config:
         cluster.append([config], actor=ACTOR)
-    priorities = sorted({job.priority for job in jobs} - {0})
-    cluster.apply([*kept, *map(priority_class, priorities)], actor=ACTOR)
+    priorities = sorted({job.priority for job in jobs})
+    cluster.apply([*kept, *map(priority_class, filter(None, priorities))], actor=ACTOR)
     for number, job in enumerate(jobs, 1):
-        await_arrival(partial(worker.advance, clock), cluster, START + job.submit_s * SECOND // speedup)
-        cluster.apply(job.manifests(), actor=ACTOR)
+        simulation.await_arrival(START + job.submit_s * SECOND // speedup)
+        simulation.submit(job, may_be_victim=job.priority < priorities[-1])
         if progress is not None:
             progress(number, len(jobs))
-    worker.settle(clock)
-    gpus = sum(int(node["status"]["allocatable"].get(GPU, 0)) for node in kept)
-    return tally.summary(
-        nodes=len(kept), skipped=len(trace.jobs) - len(jobs), gpus=gpus, started=START, ended=clock.now()
-    )
+    simulation.advance(None)
+    return simulation.summary(nodes=len(kept), jobs=len(jobs), skipped=len(trace.jobs) - len(jobs))
 
 
-def await_arrival(advance: Callable[[int], None], cluster: Schedulable, at: int) -> None:
-    """Let time pass until a job arrives `at` that moment. `advance` does all that is due up to a time.
-
-    Under the policy `gpu` nothing is decided before all jobs of a moment are there, so that its order counts
-    among them, and not that of the trace's rows.
-    """
-    if cluster.state.policy is None:
-        advance(at)
-    elif at > cluster.clock.now():
-        advance(at - 1)
-        cluster.clock.advance_to(at)
-
-
-class _Tally:
-    """Counts jobs, waiting times and GPU time from events."""
-
-    def __init__(self, jobs: Sequence[Job]) -> None:
-        self._jobs = len(jobs)
-        self._gangs = sum(job.is_gang for job in jobs)
-        self._arrived: dict[str, int] = {}
-        self._started: dict[str, int] = {}
+class _Simulation(JobController[SimulatedJob]):
+    def __init__(self, cluster: Cluster, clock: VirtualClock) -> None:
+        super().__init__(Worker(cluster), clock)
+        self._cluster = cluster
+        self._manifests: dict[str, dict[str, Any]] = {}
+        """Of the Pods that have not ended, by key."""
+        self._gangs: dict[str, Life] = {}
         self._first_rejection: dict[str, int] = {}
-        self._running: dict[str, int] = {}
-        self._gpu_us = 0
-        self._bound = 0
-        self._attempts = 0
-        self._rejected = 0
+        self._bound = self._rejected = 0
+        cluster.listen(self._note_rejections)
 
-    def observe(self, state: State, events: Sequence[Event]) -> None:
-        """Count `events`, which led to `state`."""
-        for event in events:
-            match event.payload:
-                case PodAdded(group=str(group)):
-                    self._arrived.setdefault(f"PodGroup/{group}", event.at)
-                case GroupAttempted() as attempt:
-                    self._attempts += 1
-                    if attempt.outcome != "scheduled":
-                        self._rejected += 1
-                        self._first_rejection.setdefault(attempt.entity, event.position)
-                case PodBound() as bound:
-                    self._bound += 1
-                    self._running[bound.pod] = event.at
-                    if bound.group is not None:
-                        self._started.setdefault(f"PodGroup/{bound.group}", event.at)
-                case PodUpdated() as updated if (began := self._running.get(updated.key)) is not None:
-                    pod = state.pods.get(updated.key)
-                    if pod is not None and pod.terminal:
-                        del self._running[updated.key]
-                        self._gpu_us += gpu_devices_in(pod.spec.shape.requests) * (event.at - began)
+    def submit(self, job: Job, *, may_be_victim: bool) -> None:
+        manifests = job.manifests()
+        simulated = SimulatedJob(Life(self._clock.now()), job.min_count if job.is_gang else 1, 0)
+        if job.is_gang:
+            self._gangs[f"PodGroup/{job.namespace}/{job.name}"] = simulated.life
+        elif may_be_victim:  # only an owner makes a single Pod and its successor one job
+            uid = f"{job.namespace}-{job.name}"
+            owner = {
+                "apiVersion": "batch/v1",
+                "kind": "Job",
+                "name": job.name,
+                "uid": uid,
+                "controller": True,
+            }
+            manifests[0]["metadata"]["ownerReferences"] = [owner]
+        for pod in (each for each in manifests if each["kind"] == "Pod"):
+            key = f"{job.namespace}/{pod['metadata']['name']}"
+            self._job_of[key], self._manifests[key] = simulated, pod
+        self._cluster.apply(manifests, actor=ACTOR)
 
-    def summary(self, *, nodes: int, skipped: int, gpus: int, started: int, ended: int) -> SimulationSummary:
-        """The result at the end."""
-        waits = {gang: at - self._arrived[gang] for gang, at in self._started.items()}
-        longest = max(waits, key=lambda gang: (waits[gang], gang), default=None)
-        span = ended - started
+    def summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
+        end = max(self._cluster.state.at, START)
+        waits = {gang: sum(life.wait(end)) for gang, life in self._gangs.items() if life.started is not None}
+        longest, ordered = (
+            max(waits, key=lambda gang: (waits[gang], gang), default=None),
+            sorted(waits.values()),
+        )
+        allocated, allocatable = self.use.until(end)
         return SimulationSummary(
             nodes=nodes,
-            jobs=self._jobs,
+            jobs=jobs,
             skipped=skipped,
-            gangs=self._gangs,
-            gangs_started=len(self._started),
+            gangs=len(self._gangs),
+            gangs_started=len(waits),
             pods_bound=self._bound,
-            attempts=self._attempts,
+            attempts=self.attempts,
             rejected=self._rejected,
-            waits=_percentiles(sorted(waits.values())) if waits else None,
+            waits=Waits(percentile(ordered, 50), percentile(ordered, 95), ordered[-1]) if waits else None,
             longest=longest,
             first_rejection=None if longest is None else self._first_rejection.get(longest),
-            gpu_permille=self._gpu_us * 1000 // (gpus * span) if gpus and span else None,
-            span_us=span,
+            gpu_permille=allocated * 1000 // allocatable if allocatable else None,
+            span_us=end - START,
         )
 
+    def _note_rejections(self, _: State, events: Sequence[Event]) -> None:
+        for event in events:
+            if isinstance(event.payload, GroupAttempted) and event.payload.outcome != "scheduled":
+                self._rejected += 1
+                self._first_rejection.setdefault(event.payload.entity, event.position)
 
-def _percentiles(ordered: Sequence[int]) -> Waits:
-    return Waits(p50_us=percentile(ordered, 50), p95_us=percentile(ordered, 95), max_us=ordered[-1])
+    def _make_again(self, keys: list[str]) -> None:
+        self._cluster.apply([self._manifests[key] for key in keys], actor=ACTOR)
+
+    def _pod_bound(self, job: SimulatedJob, key: str) -> None:
+        self._bound += 1
+
+    def _pod_ended(self, job: SimulatedJob, key: str) -> None:
+        del self._manifests[key]

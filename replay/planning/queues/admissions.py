@@ -1,6 +1,8 @@
 """What a run sees of Kueue: jobs go in, and come out to be started or stopped. Jobs are known by number."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
+
+from msgspec.structs import replace
 
 from ganger.domain.quota.objects import KueueWorkload
 from ganger.replay.planning.load import Job, Load
@@ -25,8 +27,16 @@ class Admissions:
         if was_admitted(job):
             self._kueue.hold(workload, self._jobs.node_labels(job, workload.pod_sets), job.submitted_us)
         else:
-            self._kueue.submit(workload)
+            own = {name: getattr(job.workload, name) for name in ("create_us", "release_us")}
+            known = {name: delay for name, delay in own.items() if delay is not None}
+            self._kueue.submit(workload, replace(self._load.delays, **known) if known else None)
         return not was_admitted(job)
+
+    def shrink(self, number: int, left: Mapping[int, int], now: int) -> None:
+        """Pods of the job have ended. So many of each template are `left`, also those yet to be made."""
+        own = self._load.jobs[number].workload
+        if own is not None and own.reclaims and (workload := self._workloads.get(number)):
+            self._kueue.shrink(workload.key, self._jobs.still_needed(left, workload.pod_sets), now)
 
     def finish(self, number: int, now: int) -> None:
         if workload := self._workloads.pop(number, None):

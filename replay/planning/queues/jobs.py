@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
+from ganger.domain.kube.taints import number_in
 from ganger.domain.log.envelope import canonical
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.stored_manifests import SYSTEM
@@ -17,6 +18,8 @@ from ganger.replay.planning.load import Job, Load, Pods
 from ganger.replay.planning.queues.objects import NO_NAMESPACE, objects_over_time
 
 _POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
+_REPLICAS_LABEL: Final = "jobset.sigs.k8s.io/replicatedjob-replicas"
+_REPLICA_LABEL: Final = "jobset.sigs.k8s.io/job-index"
 
 
 def without_loose_gangs(load: Load) -> Load:
@@ -66,7 +69,8 @@ class QueuedJobs:
     def node_labels(self, job: Job, sets: Sequence[KueuePodSet]) -> dict[str, dict[str, str]]:
         """For each pod set that has Pods on nodes, the labels of one of these nodes."""
         return {
-            self._pod_set(pods, sets).name: msgspec.json.decode(manifest)["metadata"].get("labels") or {}
+            self._pod_set(pods.template, sets).name: msgspec.json.decode(manifest)["metadata"].get("labels")
+            or {}
             for pods in job.pods
             if (manifest := self._nodes.get(pods.node or ""))
         }
@@ -77,7 +81,7 @@ class QueuedJobs:
         """`job` from its start, with the node labels and tolerations of `flavors` in its Pods."""
 
         def patched(pods: Pods) -> Pods:
-            own = self._pod_set(pods, sets)
+            own = self._pod_set(pods.template, sets)
             key = msgspec.msgpack.encode((pods.template, own.node_selector, flavors[own.name]))
             if key not in self._patched:
                 self._patched[key] = len(self.templates)
@@ -87,6 +91,22 @@ class QueuedJobs:
             return replace(pods, template=self._patched[key], node=None, started_us=None)
 
         return replace(job, pods=tuple(map(patched, job.pods)), later=tuple(map(patched, job.later)))
+
+    def still_needed(self, left: Mapping[int, int], sets: Sequence[KueuePodSet]) -> Counter[str]:
+        """For how many Pods of each pod set a job keeps quota, while so many of each template are `left`.
+
+        A JobSet returns the quota of a child Job only as a whole. Source: Kueue 0.19, ReclaimablePods.
+        """
+        needed, of_children = Counter[str](), dict[tuple[str, str | None], int]()
+        for template, count in left.items():
+            own, labels = self._pod_set(template, sets), dict(self.templates[template].labels)
+            if (replicas := number_in(labels.get(_REPLICAS_LABEL, "")) or 0) > 0:
+                of_children[own.name, labels.get(_REPLICA_LABEL)] = -(-own.count // replicas)
+            else:
+                needed[own.name] += count
+        for (name, _), count in of_children.items():
+            needed[name] += count
+        return needed
 
     def _with_flavors(self, spec: dict[str, Any], own: KueuePodSet, flavors: list[ResourceFlavor]) -> object:
         # A recorded Pod has the labels of the flavor that it got then.
@@ -99,8 +119,8 @@ class QueuedJobs:
     def _asks(self, template: int) -> KueuePodSet:
         return self._one_pod(self.templates[template].spec)
 
-    def _pod_set(self, pods: Pods, sets: Sequence[KueuePodSet]) -> KueuePodSet:
+    def _pod_set(self, template: int, sets: Sequence[KueuePodSet]) -> KueuePodSet:
         """By its name, else by its requests, else the first."""
-        names = str(pods.template), dict(self.templates[pods.template].labels).get(_POD_SET_LABEL)
-        requests = self._asks(pods.template).requests
+        names = str(template), dict(self.templates[template].labels).get(_POD_SET_LABEL)
+        requests = self._asks(template).requests
         return min(sets, key=lambda each: (each.name not in names, each.requests != requests))

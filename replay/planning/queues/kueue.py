@@ -3,6 +3,10 @@
 A cycle takes no time, and cycles run until one changes nothing. All else is on a timer, by the `Delays`. As
 in Kueue, a Workload that is evicted or has finished holds its quota a little longer, and is the first choice
 of every preemptor. So a preemptor that bids again in this time finds no new victims.
+
+Quota that becomes free goes at once to a new Workload, to a preemptor or to the head of a StrictFIFO queue.
+Workloads that were put aside are tried again only after a delay, in one batch for each tree of cohorts.
+Source: Kueue 0.19, pkg/cache/queue/inadmissible_workloads.go.
 """
 
 from collections import Counter
@@ -18,7 +22,14 @@ from ganger.domain.quota.backlog import QueueBacklog
 from ganger.domain.quota.bids import QuotaBid, bid_of
 from ganger.domain.quota.contest import QuotaContest
 from ganger.domain.quota.draft import QuotaDraft
-from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaObjects, QuotaReservation, ResourceFlavor
+from ganger.domain.quota.objects import (
+    KueueWorkload,
+    Pair,
+    QuotaNode,
+    QuotaObjects,
+    QuotaReservation,
+    ResourceFlavor,
+)
 from ganger.domain.quota.settle import MOST_EVICTIONS
 from ganger.domain.quota.stops import eviction_due
 from ganger.domain.quota.tree import QuotaTree
@@ -44,6 +55,11 @@ class SimulatedKueue:
         self._orders: list[Order] = []
         self._holders: dict[str, KueueWorkload] = {}
         self._finished: set[str] = set()
+        """Holders, and Workloads that were deleted in their queue and have not reached its head since."""
+        self._own_delays: dict[str, Delays] = {}
+        self._flavors: dict[str, Mapping[str, Mapping[str, str]]] = {}
+        """For each holder, the flavor of each pod set and resource."""
+        self._to_requeue: set[QuotaNode] = set()
         self._backlogs: dict[str, QueueBacklog] = {}
         self._stopped: list[KueueWorkload] = []
         self._returning: list[KueueWorkload] = []
@@ -56,7 +72,10 @@ class SimulatedKueue:
     def next_due(self) -> int | None:
         return self._timers[0][0] if self._timers else None
 
-    def submit(self, workload: KueueWorkload) -> None:
+    def submit(self, workload: KueueWorkload, delays: Delays | None = None) -> None:
+        """`delays` are its own."""
+        if delays is not None:
+            self._own_delays[workload.key] = delays
         self._lowest_priority = min(self._lowest_priority, workload.priority)
         self._at(workload.created_us + self._delays.admit_us, self._enqueue, workload)
 
@@ -66,6 +85,8 @@ class SimulatedKueue:
         tree, usage = self._draft.tree, Counter[Pair]()
         if (queue := route(tree, workload)[0]) is None:
             return
+        flavors = {pods.name: dict[str, str]() for pods in workload.pod_sets}
+        self._flavors[workload.key] = flavors
         for pods in workload.pod_sets:
             amounts, has = {**pods.requests, "pods": 1}, labels.get(pods.name, {}).items()
             for group in queue.groups:
@@ -77,14 +98,24 @@ class SimulatedKueue:
                     }
                     is_full = any(usage[pair] + n > tree.free(queue.node, pair) for pair, n in more.items())
                     ranked.append((not flavor.node_labels.items() <= has, is_full, len(ranked), more))
-                usage.update(min(ranked)[-1] if ranked else {})
+                usage.update(chosen := min(ranked)[-1] if ranked else {})
+                flavors[pods.name] |= {pair.resource: pair.flavor for pair in chosen}
         self._draft.reserve(workload, QuotaReservation(cluster_queue=queue.name, usage=usage, since_us=since))
 
     def finish(self, key: str, now: int) -> None:
+        """The job has ended, or is deleted."""
         self._preemptors.pop(key, None)
+        self._finished.add(key)
+        due = now + self._own_delays.pop(key, self._delays).release_us
         if key in self._holders:
-            self._finished.add(key)
-            self._leave(key, now + self._delays.release_us)
+            self._leave(key, due)
+        else:
+            self._at(now, lambda: None)  # a cycle: it may have been the head of a StrictFIFO queue
+
+    def shrink(self, key: str, counts: Mapping[str, int], now: int) -> None:
+        """The job needs quota for only so many Pods of each pod set. The others are reclaimable."""
+        if (holder := self._holders.get(key)) is not None and holder.reservation is not None:
+            self._at(now + self._delays.release_us, self._shrink, key, holder.reservation.since_us, counts)
 
     def act(self, now: int) -> list[Order]:
         """Do all that is due at `now`."""
@@ -107,12 +138,26 @@ class SimulatedKueue:
         self._contest, self._stopped = QuotaContest(draft), []
         self._holders = draft.changed  # `_release` drops the others
         self._backlogs = {name: QueueBacklog(draft.tree, one) for name, one in objects.cluster_queues.items()}
+        self._roots = {name: draft.tree.path(one.node)[-1] for name, one in objects.cluster_queues.items()}
         for workload in waiting:
             self._enqueue(workload)
         for key, workload in held.items():
             draft.count(workload)
             if not workload.evicted and eviction_due(objects, workload):
                 self._leave(key, self._now + self._delays.evict_us)
+
+    def _shrink(self, key: str, since: int, counts: Mapping[str, int]) -> None:
+        holder = self._holders.get(key)
+        if holder is None or holder.evicted or not (held := holder.reservation) or held.since_us != since:
+            return
+        usage = Counter[Pair]()
+        for pods in holder.pod_sets:
+            amounts = {**pods.requests, "pods": 1}
+            for resource, flavor in self._flavors[key].get(pods.name, {}).items():
+                usage[Pair(flavor, resource)] += amounts.get(resource, 0) * min(counts[pods.name], pods.count)
+        self._draft.release(holder)
+        self._draft.reserve(holder, replace(held, usage=+usage))
+        self._requeue_later(held.cluster_queue)
 
     def _enqueue(self, workload: KueueWorkload) -> None:
         queue, stops = route(self._draft.tree, workload)
@@ -125,7 +170,10 @@ class SimulatedKueue:
         """Whether the next cycle can differ. Victims queue again after it, so their preemptor comes first."""
         bids, moved = [], bool(self._returning)
         for backlog in self._backlogs.values():
-            if head := backlog.head(self._lowest_priority):
+            while (head := backlog.head(self._lowest_priority)) and head.key in self._finished:
+                self._finished.remove(head.key)
+                backlog.admit()  # this only takes it out of the queue
+            if head:
                 bid = bid_of(self._draft, head, backlog.queue)
                 if self._goes_in_a_circle(bid):
                     moved |= backlog.put_aside()
@@ -146,7 +194,8 @@ class SimulatedKueue:
                     pod_set: [known[name] for name in dict.fromkeys(chosen.values())]
                     for pod_set, chosen in bid.choice.flavors.items()
                 }
-                due = self._now + self._delays.create_us
+                self._flavors[key] = bid.choice.flavors
+                due = self._now + self._own_delays.get(key, self._delays).create_us
                 self._at(due, self._start, self._holders[key], Order(key, flavors))
                 moved = True
             elif not bid.succeeds:
@@ -170,11 +219,22 @@ class SimulatedKueue:
         if self._holders.get(key := leaving.key) is not leaving:  # it has finished while it was evicted
             return
         workload = self._draft.release(leaving)
-        del self._holders[key]
+        del self._holders[key], self._flavors[key]
         if key in self._finished:
             self._finished.remove(key)
         else:
             self._orders.append(Order(key, None))
             self._returning.append(workload)
-        for backlog in self._backlogs.values():
-            backlog.wake()
+        assert leaving.reservation is not None
+        self._requeue_later(leaving.reservation.cluster_queue)
+
+    def _requeue_later(self, queue: str) -> None:
+        if queue in self._roots and (root := self._roots[queue]) not in self._to_requeue:
+            self._to_requeue.add(root)
+            self._at(self._now + self._delays.requeue_us, self._requeue, root)
+
+    def _requeue(self, root: QuotaNode) -> None:
+        self._to_requeue.remove(root)
+        for name, backlog in self._backlogs.items():
+            if self._roots[name] == root:
+                backlog.wake()

@@ -6,8 +6,10 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.cli.policies import config_of_policy
+from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
+from ganger.domain.quota.objects import KueuePodSet
 from ganger.replay.planning.load import Delays, Node, QueueChange, Workload, load_of_trace
 from ganger.replay.planning.queues.jobs import QueuedJobs
 from ganger.replay.planning.queues.kueue import SimulatedKueue
@@ -19,6 +21,7 @@ from ganger.testing.manifests import node
 from ganger.worker.clocks import START
 
 RECLAIM, BY_PRIORITY = {"reclaimWithinCohort": "Any"}, {"withinClusterQueue": "LowerPriority"}
+JOB_SET = "jobset.sigs.k8s.io"
 SPOT = {"key": "spot", "effect": "NoSchedule"}
 
 
@@ -148,6 +151,61 @@ def test_each_delay_counts():
     assert_waits(load_of([queue("a", 8, preemption=BY_PRIORITY)], jobs, delays=delays), [3, 11, 107], 1)
 
 
+def test_workloads_that_were_put_aside_are_tried_again_later_but_not_a_strict_head():
+    delays = Delays(requeue_us=SECOND)
+    assert_waits(load_of([queue("a", 8)], TWO, delays=delays), [0, 91])
+    assert_waits(load_of([queue("a", 8, queueingStrategy="StrictFIFO")], TWO, delays=delays), [0, 90])
+
+
+def test_a_job_has_its_own_delays_where_they_are_known():
+    load = load_of([queue("a", 8)], TWO, delays=Delays(create_us=SECOND, release_us=SECOND))
+    slow = replace(load.jobs[0], workload=Workload(create_us=2 * SECOND, release_us=4 * SECOND))
+    assert_waits(replace(load, jobs=(slow, load.jobs[1])), [2, 97])
+
+
+@pytest.mark.parametrize(
+    ("reclaims", "children", "later", "wait"),
+    [
+        pytest.param(True, None, 0, 10, id="a Job"),
+        pytest.param(False, None, 0, 90, id="a kind without reclaimable Pods"),
+        pytest.param(True, None, 3, 21, id="a Job with further completions"),
+        pytest.param(True, "0011", 0, 10, id="a JobSet with one of two children left"),
+        pytest.param(True, "0000", 0, 90, id="a JobSet with one child"),
+    ],
+)
+def test_pods_that_have_ended_return_their_quota(reclaims, children, later, wait):
+    load = load_of([queue("a", 8)], [job("a", 2, pods=4), job("a", 4, 10)])
+    (first, second), templates = load.jobs, list(load.templates)
+    pods = [replace(first.pods[0], count=1, run_us=s * SECOND, group=None) for s in (20, 20, 20, 100)]
+    for number, child in enumerate(children or ""):
+        labels = (f"{JOB_SET}/job-index", child), (f"{JOB_SET}/replicatedjob-replicas", str(len({*children})))
+        templates.append(replace(templates[pods[number].template], labels=labels))
+        pods[number] = replace(pods[number], template=len(templates) - 1)
+    more = (replace(pods[0], count=later, run_us=10 * SECOND, after_us=21 * SECOND),) if later else ()
+    workload = Workload(pod_sets=(KueuePodSet(name="main", count=4, requests={GPU: 2}),), reclaims=reclaims)
+    first = replace(first, pods=tuple(pods), later=more, groups=(), workload=workload)
+    assert_waits(replace(load, jobs=(first, second), templates=tuple(templates)), [0, wait])
+
+
+def test_a_victim_needs_all_its_quota_again():
+    jobs = [job("a", 4, pods=2), job("a", 8, 30, 10, priority=1), job("a", 4, 45, 1)]
+    load = load_of([queue("a", 8, preemption=BY_PRIORITY)], jobs)
+    first, *others = load.jobs
+    pods = tuple(replace(first.pods[0], count=1, run_us=s * SECOND) for s in (20, 100))
+    assert_waits(replace(load, jobs=(replace(first, pods=pods), *others)), [0, 0, 15], 1)
+
+
+@pytest.mark.parametrize(
+    ("strategy", "quota", "waits"),
+    [("BestEffortFIFO", 8, [0, None, 0]), ("StrictFIFO", 8, [0, None, 29]), ("StrictFIFO", 12, [0, 0, 29])],
+)
+def test_a_job_that_is_deleted_leaves_its_queue_or_returns_its_quota(strategy, quota, waits):
+    load = load_of([queue("a", quota, queueingStrategy=strategy)], [*MIXED, job("a", 8, 200)])
+    first, typo, *others = load.jobs
+    jobs = (first, replace(typo, deleted_after_us=30 * SECOND), *others)
+    assert_waits(replace(load, jobs=jobs), [*waits, 0])
+
+
 def test_what_is_not_modelled_and_who_is_never_admitted():
     other = {"matchLabels": {"kubernetes.io/metadata.name": "other"}}
     first = queue("a", 8, admissionChecks=["x"], namespaceSelector=other)
@@ -202,7 +260,7 @@ def test_no_admission_exceeds_quota_and_what_may_be_borrowed(jobs, data, is_fair
         for name, (kept, lent, borrowed) in quotas.items()
     ]
     load = load_of(queues, jobs, fair_sharing=is_fair)
-    queued, gpus, ends = QueuedJobs(load), list(load.gpus()), {}
+    queued, gpus, ends = QueuedJobs(load), [each // CARD for each in load.gpus()], {}
     kueue = SimulatedKueue(queued.versions, Delays(evict_us=evict_s * SECOND))
     for number, each in enumerate(load.jobs):
         kueue.submit(queued.workload(each, number))

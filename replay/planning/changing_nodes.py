@@ -1,0 +1,104 @@
+"""The nodes in a run: they come, change and go as recorded, with their daemons.
+
+A run puts jobs on other nodes than the real scheduler did. Three rules keep that from changing the result:
+
+- A change happens to the twin that is about as busy as the recorded node was. So an idle node is cordoned
+  where an idle node was cordoned. The two nodes then exchange their futures.
+- A node that is deleted takes no more Pods, and goes when its Pods have ended. A Pod that died with its node
+  has that in its run time already.
+- Nodes `come_back` at the end for jobs that are left over, as an autoscaler would bring them back.
+"""
+
+from collections.abc import Callable, Sequence
+
+import msgspec
+
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.replay.planning.load import Load, Node, NodeChange
+from ganger.replay.planning.node_pool import are_twins, renamed, selects_by_name
+from ganger.replay.planning.run_objects import deletion_of
+from ganger.replay.planning.unlogged import UnloggedCluster
+
+
+class ChangingNodes:
+    """Adds those of `nodes` that are there at the beginning. `daemon` is `RunObjects.daemon`."""
+
+    def __init__(
+        self,
+        load: Load,
+        nodes: Sequence[Node],
+        cluster: UnloggedCluster,
+        daemon: Callable[[int, str, int], ev.PodAdded],
+    ) -> None:
+        self._nodes, self._cluster, self._daemon = nodes, cluster, daemon
+        self._names = [node.name for node in nodes]
+        """The name in the run of each of `nodes`. Twins exchange theirs."""
+        self._manifests: dict[str, bytes] = {}
+        """Of the nodes that are there and not leaving, by their names in the run."""
+        self._leaving: dict[str, None] = {}
+        self._daemons: dict[str, list[str]] = {}
+        changes = [(number, change) for number, node in enumerate(nodes) for change in node.history]
+        self._changes = sorted(changes, key=lambda each: each[1].at_us)[::-1]
+        self._may_exchange = bool(changes) and not selects_by_name(load)
+        self.can_come_back = bool(changes)
+        for number, node in enumerate(nodes):
+            if not node.history or not node.history[0].at_us:
+                self._put(number, node.history[0].manifest if node.history else node.manifest)
+        while self._changes and not self._changes[-1][1].at_us:
+            self._changes.pop()
+
+    def next_due(self) -> int | None:
+        return self._changes[-1][1].at_us if self._changes else None
+
+    def change(self, now: int) -> None:
+        """Make the changes that are due."""
+        while self._changes and self._changes[-1][1].at_us <= now:
+            number, change = self._changes.pop()
+            if self._may_exchange and self._names[number] in self._manifests:
+                self._exchange(number, change)
+            self._put(number, change.manifest)
+
+    def delete_drained(self) -> None:
+        pods = self._cluster.state.pods
+        for name in list(self._leaving):
+            daemons = [pods[key] for key in self._daemons[name] if key in pods]
+            if self._pods_on(name) <= sum(not pod.terminal for pod in daemons):
+                del self._leaving[name], self._daemons[name]
+                uid = self._cluster.state.node_records[name].uid
+                self._cluster.append([*map(deletion_of, daemons), ev.NodeDeleted(key=name, uid=uid)])
+
+    def come_back(self) -> None:
+        """All nodes are as usual from now on."""
+        self.can_come_back = False
+        for number, node in enumerate(self._nodes):
+            if node.history:
+                self._put(number, node.manifest)
+
+    def _exchange(self, number: int, change: NodeChange) -> None:
+        names, facts = self._names, self._cluster.state.nodes.facts
+        best, least = number, abs(self._pods_on(names[number]) - change.pods)
+        for other, name in enumerate(names if least else ()):
+            distance = abs(self._pods_on(name) - change.pods) if name in self._manifests else least
+            if distance < least and are_twins(facts(name), facts(names[number])):
+                best, least = other, distance
+        names[number], names[best] = names[best], names[number]
+
+    def _pods_on(self, name: str) -> int:
+        return sum(self._cluster.state.nodes.pods(name).values())
+
+    def _put(self, number: int, manifest: bytes | None) -> None:
+        node, name = self._nodes[number], self._names[number]
+        if manifest is None:
+            whole = msgspec.json.decode(self._manifests.pop(name))
+            manifest = canonical({**whole, "spec": {**(whole.get("spec") or {}), "unschedulable": True}})
+            self._leaving[name] = None
+        else:
+            self._manifests[name] = manifest = manifest if name == node.name else renamed(manifest, name)
+            self._leaving.pop(name, None)
+        if name in self._daemons:
+            self._cluster.append([ev.NodeUpdated(key=name, object=msgspec.Raw(manifest))])
+        else:
+            daemons = [self._daemon(template, name, self._cluster.clock.now()) for template in node.daemons]
+            self._daemons[name] = [each.key for each in daemons]
+            self._cluster.append([ev.NodeAdded(key=name, object=msgspec.Raw(manifest)), *daemons])

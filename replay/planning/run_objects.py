@@ -1,0 +1,96 @@
+"""The events that add and delete the Pods and the groups of a run. Nothing admits or checks them."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import count
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log import events as ev
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.stored_manifests import RUN_SECONDS
+from ganger.replay.planning.load import Job, Pods, Template
+
+_encode: Final = msgspec.json.Encoder().encode
+
+
+class RunObjects:
+    """`templates` can grow. Jobs in one gang share their groups, which stay until the last job has gone."""
+
+    def __init__(self, templates: Sequence[Template]) -> None:
+        self._templates, self._uids = templates, count()
+        self._group_names: dict[str, str] = {}
+        self._jobs_in: Counter[str] = Counter()
+        """How many jobs in the State have each group, by its name."""
+
+    def add_groups(self, job: Job, number: int) -> tuple[list[str], list[ev.Payload]]:
+        """The names of the job's groups, and the events for those that are new."""
+        names: list[str] = []
+        payloads: list[ev.Payload] = []
+        for index, group in enumerate(job.groups):
+            name = f"{number}-{index}"
+            names.append(name := name if group.uid is None else self._group_names.setdefault(group.uid, name))
+            self._jobs_in[name] += 1
+            if self._jobs_in[name] > 1:
+                continue
+            manifest = _manifest(name, name, template := self._templates[group.template], {})
+            if group.parent is not None:
+                parent = {"parentCompositePodGroupName": names[group.parent]}
+                manifest["spec"] = {**msgspec.json.decode(template.spec), **parent}
+            fields: dict[str, Any] = {"key": f"{job.namespace}/{name}", "object": _raw(manifest)}
+            payloads.append(ev.PAYLOADS[f"{group.kind}Added"](**fields))
+        return names, payloads
+
+    def delete_groups(self, job: Job, names: list[str]) -> Iterator[ev.Payload]:
+        """`names` are from `add_groups`, or empty if the job has no groups in the State."""
+        for name, group in reversed(list(zip(names, job.groups, strict=False))):
+            self._jobs_in[name] -= 1
+            if not self._jobs_in[name]:
+                del self._jobs_in[name]
+                gone = ev.PodGroupDeleted if group.kind == POD_GROUP else ev.CompositePodGroupDeleted
+                yield gone(key=f"{job.namespace}/{name}", uid=name)
+
+    def pod(self, name: str, pods: Pods, group: str | None, node: str | None, now: int) -> ev.PodAdded:
+        """One of `pods`. If it was running and has lost its `node`, it has the run time that is left."""
+        template, run_us = self._templates[pods.template], pods.run_us
+        if node is None and pods.started_us is not None and run_us is not None:
+            run_us = max(run_us - (now - pods.started_us), 0)
+        annotations = {} if run_us is None else {RUN_SECONDS: str(run_us // SECOND)}
+        manifest = _manifest(name, str(next(self._uids)), template, annotations)
+        if node is not None:
+            manifest["status"] = {"phase": "Running", "startTime": rfc3339(pods.started_us or now)}
+        return ev.PodAdded(key=f"{template.namespace}/{name}", group=group, node=node, object=_raw(manifest))
+
+    def daemon(self, template: int, node: str, now: int) -> ev.PodAdded:
+        return self.pod(f"daemon-{next(self._uids)}", Pods(template), None, node, now)
+
+
+def deletion_of(pod: Pod) -> ev.PodDeleted:
+    return ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node)
+
+
+def report_of_start(key: str, started_us: int) -> ev.PodUpdated:
+    return ev.PodUpdated(key=key, status=_raw({"phase": "Running", "startTime": rfc3339(started_us)}))
+
+
+def manifest_of_victim(pod: Pod) -> msgspec.Raw:
+    """What the kubelet reads when the grace period is over."""
+    metadata = {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}
+    return _raw({"metadata": metadata, "spec": {"nodeName": pod.node}})
+
+
+def _manifest(name: str, uid: str, template: Template, annotations: dict[str, str]) -> dict[str, Any]:
+    metadata = {
+        "name": name,
+        "namespace": template.namespace,
+        "uid": uid,
+        "labels": dict(template.labels),
+        "annotations": {**dict(template.annotations), **annotations},
+    }
+    return {"metadata": metadata, "spec": msgspec.Raw(template.spec)}
+
+
+def _raw(value: object) -> msgspec.Raw:
+    return msgspec.Raw(_encode(value))

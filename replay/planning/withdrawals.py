@@ -1,0 +1,37 @@
+"""Jobs that were deleted while they waited. A run deletes them at the same age, even if they run by then."""
+
+from collections.abc import Iterator
+from heapq import heappop, heappush
+
+import msgspec
+
+from ganger.domain.kube.times import SECOND
+
+
+class Withdrawn(msgspec.Struct, frozen=True):
+    """So many of the `jobs` that never started were deleted. `max` is their longest wait, in seconds."""
+
+    jobs: int = 0
+    max: float = 0
+
+
+class Withdrawals:
+    """Jobs are known by number."""
+
+    def __init__(self) -> None:
+        self.result = Withdrawn()
+        self._due: list[tuple[int, int]] = []
+
+    def plan(self, job: int, at: int) -> None:
+        heappush(self._due, (at, job))
+
+    def next_due(self) -> int | None:
+        return self._due[0][0] if self._due else None
+
+    def take_due(self, now: int) -> Iterator[int]:
+        while self._due and self._due[0][0] <= now:
+            yield heappop(self._due)[1]
+
+    def count(self, waited_us: int) -> None:
+        """A job was deleted before its start."""
+        self.result = Withdrawn(self.result.jobs + 1, max(self.result.max, round(waited_us / SECOND, 3)))

@@ -1,0 +1,116 @@
+"""The controller of the jobs in `simulate` and `plan`: it follows their Pods and replaces victims.
+
+An evicted Pod is made again, under its name, as soon as it has gone. It then runs from its beginning.
+"""
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Generic, TypeVar
+
+from ganger.domain.jobs.life import Life, stage_of
+from ganger.domain.log import events as ev
+from ganger.domain.state.state import State
+from ganger.replay.simulating.gpu_use import GpuUse
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.loop import Worker
+
+
+@dataclass(eq=False, slots=True)
+class SimulatedJob:
+    """It starts when as many Pods as it `needs` are `on_nodes`. Those that have run to their end count."""
+
+    life: Life
+    needs: int
+    on_nodes: int
+
+    def count(self, more_on_nodes: int, at: int) -> None:
+        """A simulated Pod runs as soon as it has a node."""
+        self.on_nodes += more_on_nodes
+        self.life.move_to(stage_of(self.needs, self.on_nodes, self.on_nodes), at)
+
+
+Job = TypeVar("Job", bound=SimulatedJob)
+
+
+class JobController(ABC, Generic[Job]):
+    """Begins with the empty cluster of `worker`. A subclass makes the Pods, and enters them in `_job_of`."""
+
+    def __init__(self, worker: Worker, clock: VirtualClock) -> None:
+        self.use = GpuUse(worker.cluster.state)
+        self.attempts = 0
+        self._worker, self._clock = worker, clock
+        self._job_of: dict[str, Job] = {}
+        """By the key of each Pod that has not ended."""
+        self._victims: list[str] = []
+        worker.cluster.listen(self._observe)
+
+    def await_arrival(self, at: int) -> None:
+        """Let time pass until a job arrives `at` that moment.
+
+        Under the policy `gpu` nothing is decided before all jobs of a moment are there, so that its order
+        counts among them, and not that of the trace's rows.
+        """
+        if self._worker.cluster.state.policy is None:
+            self.advance(at)
+        elif at > self._clock.now():
+            self.advance(at - 1)
+            self._clock.advance_to(at)
+
+    def advance(self, until: int | None) -> None:
+        """Do all that is due up to `until`; with None, until nothing more would happen."""
+        while (due := self._work()) is not None and (until is None or due <= until):
+            self._clock.advance_to(due)
+        if until is not None:
+            self._clock.advance_to(until)
+
+    def _work(self) -> int | None:
+        """Do all that is due now. Returns the next time at which something is due."""
+        while self._worker.step():
+            self._write()
+        return self._worker.next_due()
+
+    def _write(self) -> None:
+        """Append what follows from the last events, which a listener must not do."""
+        if self._victims:
+            victims, self._victims = self._victims, []
+            self._make_again(victims)
+
+    def _observe(self, state: State, events: Sequence[ev.Event]) -> None:
+        for event in events:
+            match event.payload:
+                case ev.PodUpdated(key=key):
+                    pod = state.pods.get(key)
+                    if pod and pod.terminal and self.use.pod_left(key, event.at) and key in self._job_of:
+                        self._pod_ended(self._job_of.pop(key), key)
+                case ev.GroupAttempted():
+                    self.attempts += 1
+                case ev.PodBound(pod=key) | ev.PodAdded(key=key, node=str()):
+                    self.use.pod_came(key, event.at)
+                    if (job := self._job_of.get(key)) is not None:
+                        job.count(1, event.at)
+                        self._pod_bound(job, key)
+                case ev.PodDeleted(key=key):
+                    if self.use.pod_left(key, event.at) and key in self._job_of:
+                        self._job_of[key].count(-1, event.at)
+                        self._victims.append(key)
+                case ev.PodEvicted() as evicted:
+                    self._pod_evicted(evicted)
+                case ev.NodeAdded(key=name) | ev.NodeUpdated(key=name) | ev.NodeDeleted(key=name):
+                    self.use.node_changed(name, event.at)
+                case _:
+                    pass
+
+    @abstractmethod
+    def _make_again(self, keys: list[str]) -> None:
+        """Add pending Pods like those with these keys, which have gone."""
+
+    @abstractmethod
+    def _pod_bound(self, job: Job, key: str) -> None: ...
+
+    @abstractmethod
+    def _pod_ended(self, job: Job, key: str) -> None:
+        """The Pod has run to its end, or to its deadline."""
+
+    def _pod_evicted(self, evicted: ev.PodEvicted) -> None:
+        return None
