@@ -76,6 +76,12 @@ class ReportCache:
         self._count, self._sum = count, total
         return Kept(found.position, zstandard.decompress(found.body), [body for _, body in rows])
 
+    def count(self, since: int) -> int:
+        """About how many jobs `load` gives for `since`. Raises StoreError."""
+        with self._log.store.reading() as connection:
+            own = jobs.c.stream_id == _stream_id(connection, self._log)
+            return connection.scalar(select(func.count()).where(own, jobs.c.last_us >= since)) or 0
+
     def start_over(self) -> None:
         """Let the next `save` replace what `load` has found."""
         self._count = self._sum = 0

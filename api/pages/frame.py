@@ -97,13 +97,14 @@ class PageFrame:
     def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
         self._record = None if state.observed is None else cluster.log
+        self.sees_all = access_of(request).sees_all
         self.position = state.position
         self.moment = Moment(state.position, now)
         self.now = Links(request, None)
         self.chosen = _given(request, "at", "level", *_OF_VIEW)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
         self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
-        if state.observed is not None and access_of(request).sees_all:  # they can quote files and kubectl
+        if state.observed is not None and self.sees_all:  # they can quote files and kubectl
             self._values["unread"] = summed_up(state.observed.lacks)
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None

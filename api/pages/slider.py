@@ -11,11 +11,13 @@ from functools import partial
 from ganger.api.errors import bad_value
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.timeline_chart import chart_of, column_starts, marks_of, resources_in
+from ganger.api.pages.words import CARDS
 from ganger.api.queries import time, under_either_name
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro, without_zeros
-from ganger.queries.past.timeline import moments_at
+from ganger.queries.past.gpus_in_time import moments_with_gpus
+from ganger.queries.past.timeline import TimelineMoment, moments_at
 from ganger.queries.times.time_window import TimeWindow, gang_in_time, until_now, window_of_log
 from ganger.worker.cluster import Cluster
 
@@ -39,6 +41,8 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
     starts = column_starts(window)
     moments = moments_at(cluster, [possible.nearest(each) for each in starts], starts.step)
     resources = resources_in(moments)
+    if page.sees_all:
+        moments, resources = _with_cards(cluster, moments, resources, page.chosen.get("resource"))
     if not resources and chosen is None:
         return {"chart": None}
     resource = page.chosen.get("resource") or next(iter(resources), CPU)
@@ -51,6 +55,7 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
         "chart": chart,
         "is_one_moment": head.at == whole.begin,
         "resources": resources,
+        "waiters": "waiting jobs" if resource == CARDS else "pending Pods",
         "first": min(max((created - starts.start) // starts.step, 0), len(starts)),
         "targets": [page.changed({"at": _written(max(each.time, created))}) for each in chart.columns],
         "marks": list(marks_of(chart, attempts)),
@@ -59,6 +64,18 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
         "moves": _moves(page, window, whole) | {"reset": chosen and page.changed(_NO_WINDOW)},
         "is_later": page.moment.now > window.end,
     }
+
+
+def _with_cards(
+    cluster: Cluster, moments: list[TimelineMoment], resources: list[str], chosen: str | None
+) -> tuple[list[TimelineMoment], list[str]]:
+    """GPU cards come first if they differ from the resources. They come last if counting takes long."""
+    counted = moments_with_gpus(cluster, moments, is_asked=chosen == CARDS)
+    if counted is None:
+        return moments, [*resources, CARDS] if resources else []
+    if chosen == CARDS or any(each.has_other_gpus for each in counted):
+        return counted, [CARDS, *resources]
+    return moments, resources
 
 
 def _chosen_window(

@@ -6,12 +6,12 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from ganger.api.pages.time_axis import Tick, ticks
-from ganger.api.pages.words import short_time, unit
+from ganger.api.pages.words import CARDS, short_time, unit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import gpu_figure, so_many
 from ganger.queries.past.holding import AttemptInTime
-from ganger.queries.past.timeline import ResourceInTime, TimelineMoment, round_step
+from ganger.queries.past.timeline import GpusInTime, ResourceInTime, TimelineMoment, round_step
 from ganger.queries.times.moments import Moment
 from ganger.queries.times.time_window import TimeWindow
 
@@ -75,7 +75,7 @@ def resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
 
 def chart_of(starts: range, moments: Sequence[TimelineMoment], resource: str, shown: Moment) -> Chart:
     """The chart with one of `moments` for each of `starts`."""
-    amounts = [each.resources.get(resource, _NOTHING) for each in moments]
+    amounts = [_amounts(each, resource) for each in moments]
     requested = [each.in_use + each.waiting for each in amounts]
     most = max(each.allocatable for each in amounts)
     top = max(most, *requested)
@@ -104,10 +104,18 @@ def marks_of(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[Attemp
         yield AttemptMark(column, last.position, last.outcome, text)
 
 
+def _amounts(moment: TimelineMoment, resource: str) -> ResourceInTime | GpusInTime:
+    return (moment.gpus if resource == CARDS else moment.resources.get(resource)) or _NOTHING
+
+
+def _readable(resource: str, amount: float) -> str:
+    return gpu_figure(amount) if resource == CARDS else readable(resource, int(amount))
+
+
 def _column(moment: TimelineMoment, resource: str, *, seconds: bool) -> Column:
-    amount = moment.resources.get(resource, _NOTHING)
+    amount = _amounts(moment, resource)
     used, all_of_it, waiting = (
-        readable(resource, each) for each in (amount.in_use, amount.allocatable, amount.waiting)
+        _readable(resource, each) for each in (amount.in_use, amount.allocatable, amount.waiting)
     )
     amounts = f"{used} of {all_of_it} {unit(resource)} in use, {waiting} waiting"
     return Column(parse_rfc3339(moment.time), f"{short_time(moment.time, seconds=seconds)}: {amounts}")
@@ -129,20 +137,20 @@ def _column_at(columns: Sequence[Column], time: int) -> int:
     return bisect_right(columns, time, key=lambda each: each.time) - 1
 
 
-def _path(amounts: Sequence[int], allocatable: int, top: int) -> str:
+def _path(amounts: Sequence[float], allocatable: float, top: float) -> str:
     """A line from left to right, with a step where the amount changes."""
     depths = [_depth(each, allocatable, top) for each in amounts]
     return f"M0 {depths[0]:g}" + "".join(f"V{depth:g}h{len(list(run))}" for depth, run in groupby(depths))
 
 
-def _depth(amount: int, allocatable: int, top: int) -> float:
+def _depth(amount: float, allocatable: float, top: float) -> float:
     """How far below the top of the chart an amount is.
 
     A long queue would leave no height for what is in use. So what nodes have gets at least the lower half,
     and the upper half then has a scale of its own.
     """
     if not 0 < 2 * allocatable < top:
-        share = amount / max(top, 1)
+        share = amount / (top or 1)
     elif amount <= allocatable:
         share = amount / allocatable / 2
     else:
@@ -150,10 +158,10 @@ def _depth(amount: int, allocatable: int, top: int) -> float:
     return round(HEIGHT - HEIGHT * share, 1)
 
 
-def _scale(resource: str, allocatable: int, top: int) -> Iterator[Tick]:
+def _scale(resource: str, allocatable: float, top: float) -> Iterator[Tick]:
     """What nodes have, and the top of the chart if there is room for both labels."""
     depth = _depth(allocatable, allocatable, top)
     if top and depth >= HEIGHT / 5:
-        yield Tick(0, readable(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else ""))
+        yield Tick(0, _readable(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else ""))
     if allocatable:
-        yield Tick(depth, f"{readable(resource, allocatable)} {unit(resource)}")
+        yield Tick(depth, f"{_readable(resource, allocatable)} {unit(resource)}")

@@ -8,6 +8,10 @@ from markupsafe import Markup, escape
 
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import without_zeros
+from ganger.queries.past.timeline import GPU_CARDS
+
+CARDS: Final = "gpu-cards"
+"""Stands for the `gpus` of a timeline where a resource is chosen."""
 
 _TIME = re.compile(r'(?<![">])\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z')
 _GPU: Final = "nvidia.com/gpu"
@@ -39,7 +43,7 @@ def with_times(text: str) -> Markup:
 
 def unit(resource: str) -> str:
     """`GPUs`, or the name of another resource."""
-    return "GPUs" if resource == _GPU else resource
+    return {_GPU: "GPUs", CARDS: GPU_CARDS}.get(resource, resource)
 
 
 def with_gpus(text: str) -> str:

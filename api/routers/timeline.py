@@ -5,6 +5,7 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
+from ganger.api.auth.access import access_of
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute
 from ganger.api.queries import From, To, edge, under_either_name
@@ -12,6 +13,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import subject_of
 from ganger.domain.kube.kinds import kind_named
+from ganger.queries.past.gpus_in_time import with_gpus
 from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
 from ganger.queries.times.moments import FORMS
 
@@ -37,6 +39,7 @@ def cluster_over_time(
     to: To = None,
     points: Points = USUAL_POINTS,
     about: About = None,
+    gpus: Annotated[bool, Query(description="count GPU cards, even if that takes long")] = False,
 ) -> Response:
     """What nodes have, what is in use and what waits, at round times; and what happened to an object."""
     cluster = served.cluster
@@ -46,4 +49,5 @@ def cluster_over_time(
     if about is not None:
         kind, _, key = subject_of(request, about, "object").partition("/")
         subject = kind_named(kind), key
-    return json_reply(timeline(cluster, first, last, points=points, about=subject))
+    found = timeline(cluster, first, last, points=points, about=subject)
+    return json_reply(with_gpus(cluster, found, is_asked=gpus) if access_of(request).sees_all else found)

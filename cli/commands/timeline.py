@@ -34,6 +34,7 @@ from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS
     type=click.IntRange(LEAST_POINTS, MOST_POINTS),
     help=f"Print at most so many samples; default: one for each column, with -o json {USUAL_POINTS}.",
 )
+@click.option("--gpus", is_flag=True, help="Count GPU cards, even if that takes long.")
 @options.output_option("json")
 @options.server_option
 @options.observed_options("-f", files="--filename")
@@ -45,6 +46,7 @@ def command(
     since: Sequence[str | Path],
     until: str | None,
     points: int | None,
+    gpus: bool,
     output: str | None,
     server: str | None,
 ) -> None:
@@ -57,7 +59,7 @@ def command(
 
     settings, start = _split(settings, since, server)
     wanted = points or (USUAL_POINTS if output == "json" else COLUMNS)
-    found = _timeline(settings, words, namespace, start, until, points=wanted, server=server)
+    found = _timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
     if output == "json":
         print_json(found)
     else:
@@ -89,6 +91,7 @@ def _timeline(
     until: str | None,
     *,
     points: int,
+    gpus: bool,
     server: str | None,
 ) -> Timeline:
     if server is not None:
@@ -98,9 +101,10 @@ def _timeline(
         if words:
             target = parse_target(words, namespace)
             about = f"{target.kind.name}/{target.key}"
-        return Client(server, settings.cluster).timeline(since, until, points=points, about=about)
+        return Client(server, settings.cluster).timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.named_objects import find_object
     from ganger.cli.open_cluster import open_for_reading
+    from ganger.queries.past.gpus_in_time import with_gpus
     from ganger.queries.past.timeline import timeline
 
     with open_for_reading(settings) as cluster:
@@ -108,7 +112,7 @@ def _timeline(
         last = moment_of(cluster, until, "--until/--to")
         only = options.is_given("namespace")
         found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
-        return timeline(cluster, first, last, points=points, about=found)
+        return with_gpus(cluster, timeline(cluster, first, last, points=points, about=found), is_asked=gpus)
 
 
 def _can_print(text: str) -> bool:

@@ -182,9 +182,17 @@ class Client:
         """The differences between two points in time; `until` None: now. Raises FromServer."""
         return self.read(f"{_OWN}/diff", StateDifference, **{"from": since, "to": until})
 
-    def timeline(self, since: str | None, until: str | None, *, points: int, about: str | None) -> Timeline:
+    def timeline(
+        self, since: str | None, until: str | None, *, points: int, about: str | None, gpus: bool = False
+    ) -> Timeline:
         """The cluster over time, and what happened to an object (`Pod/default/a`). Raises FromServer."""
-        query = {"from": since, "to": until, "points": str(points), "object": about}
+        query = {
+            "from": since,
+            "to": until,
+            "points": str(points),
+            "object": about,
+            "gpus": "true" if gpus else None,
+        }
         return self.read(f"{_OWN}/timeline", Timeline, **query)
 
     @contextmanager

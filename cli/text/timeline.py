@@ -1,6 +1,7 @@
 """A cluster over time as text, 80 columns wide: charts of resources, and what happened to an object."""
 
 from collections.abc import Iterator, Sequence
+from textwrap import wrap
 from typing import Final, NamedTuple
 
 from rich.text import Text
@@ -9,9 +10,9 @@ from ganger.cli.text.lines import FAINT, LABEL, TextLines
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import gpu_figure, so_many
 from ganger.queries.past.holding import SCHEDULED, AttemptInTime, NodesHeld
-from ganger.queries.past.timeline import ResourceInTime, Timeline
+from ganger.queries.past.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
 COLUMNS: Final = 65
 """The most moments that a chart shows, one a column."""
@@ -41,10 +42,10 @@ def render_timeline(found: Timeline, signs: Signs = BLOCKS) -> Text:
     """`found` as text. What is in use is shown as a share of what nodes have, what waits of its maximum."""
     page = TextLines()
     page.line(_title(found))
-    for name in _resources(found):
+    for name, amounts in _charts(found):
         if len(found.moments) > 1:
             page.gap()
-        _chart(page, name, [each.resources.get(name, _NOTHING) for each in found.moments], signs)
+        _chart(page, name, amounts, signs)
     page.gap()
     if found.attempts:
         _attempts(page, found)
@@ -58,6 +59,10 @@ def render_timeline(found: Timeline, signs: Signs = BLOCKS) -> Text:
     if found.held:
         page.gap()
         _held(page, found, signs)
+    for note in found.notes:
+        page.gap()
+        for line in wrap(note, _LABEL_WIDTH + COLUMNS, break_on_hyphens=False):
+            page.line((line, FAINT))
     return page.text()
 
 
@@ -69,16 +74,19 @@ def _title(found: Timeline) -> str:
     return f"From {without_zeros(first.time)} to {without_zeros(last.time)}, one column is {step}"
 
 
-def _resources(found: Timeline) -> list[str]:
-    """Devices first, then cpu and memory, as far as a node had them or a Pod requested them."""
+def _charts(found: Timeline) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
+    """GPU cards if they differ, devices, then cpu and memory, if a node had them or a Pod requested them."""
+    if any(each.has_other_gpus for each in found.moments):
+        yield GPU_CARDS, [each.gpus or _NOTHING for each in found.moments]
     used = {name for each in found.moments for name, amounts in each.resources.items() if amounts != _NOTHING}
-    return sorted(used, key=lambda name: (name in (CPU, MEMORY), name))
+    for name in sorted(used, key=lambda name: (name in (CPU, MEMORY), name)):
+        yield name, [each.resources.get(name, _NOTHING) for each in found.moments]
 
 
 # Charts
 
 
-def _chart(page: TextLines, name: str, amounts: Sequence[ResourceInTime], signs: Signs) -> None:
+def _chart(page: TextLines, name: str, amounts: Sequence[ResourceInTime | GpusInTime], signs: Signs) -> None:
     last = amounts[-1]
     waiting = f", {_short(name, last.waiting)} waiting" if last.waiting else ""
     end = " at the end" if len(amounts) > 1 else ""
@@ -110,8 +118,10 @@ def _rows(heights: Sequence[float], rows: int, signs: Signs) -> Iterator[str]:
         yield "".join(signs.heights[min(max(level - row * full, 0), full)] for level in levels)
 
 
-def _short(resource: str, amount: int) -> str:
+def _short(resource: str, amount: float) -> str:
     """An amount in few characters: cpu in cores, memory in Gi or Ti."""
+    if resource == GPU_CARDS and amount < 1_000:
+        return gpu_figure(amount)
     if resource == CPU:
         return _rounded(amount, 1_000)
     if resource == MEMORY:
@@ -119,7 +129,7 @@ def _short(resource: str, amount: int) -> str:
     return _rounded(amount, 1)
 
 
-def _rounded(amount: int, unit: int) -> str:
+def _rounded(amount: float, unit: int) -> str:
     """`amount / unit`, with one decimal if it is small, in thousands if it is large."""
     if amount >= 100_000 * unit:
         return f"{round(amount / unit / 1_000)}k"

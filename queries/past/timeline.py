@@ -10,10 +10,12 @@ from itertools import chain, count
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.explaining.waiting.contention import waiting_since
+from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
@@ -33,6 +35,9 @@ USUAL_POINTS: Final = 100
 
 DAY: Final = 86_400 * SECOND
 """The usual length of a timeline."""
+
+GPU_CARDS: Final = "GPU cards"
+"""The name of the chart of `gpus`."""
 
 _STEPS_S: Final = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200)
 """The distances between two points in time, in seconds; longer ones are whole days."""
@@ -54,6 +59,17 @@ class ResourceInTime(TimelinePart, frozen=True, kw_only=True):
     waiting: int
 
 
+class GpusInTime(TimelinePart, frozen=True, kw_only=True):
+    """GPUs in cards, as `report` counts them: with claims, and with a slice as its share of a card.
+
+    `waiting` is what jobs request and lack, also without Pods, unless a user has suspended them.
+    """
+
+    allocatable: int | float
+    in_use: int | float
+    waiting: int | float
+
+
 class RunningAndWaiting(TimelinePart, frozen=True, kw_only=True):
     """How many have Pods on nodes, and how many have pending Pods. A gang can have both."""
 
@@ -63,13 +79,29 @@ class RunningAndWaiting(TimelinePart, frozen=True, kw_only=True):
 
 class TimelineMoment(TimelinePart, frozen=True, kw_only=True):
     """The cluster at `time` (RFC 3339), as of `position`. `resources` has cpu, memory and all extended
-    resources, such as `nvidia.com/gpu`, which the cluster offers at some moment of the answer."""
+    resources, such as `nvidia.com/gpu`, which the cluster offers at some moment of the answer.
+
+    `gpus` is left out for a user who does not see all namespaces, and if `notes` say so.
+    """
 
     position: int
     time: str
     resources: dict[str, ResourceInTime]
     gangs: RunningAndWaiting
     pods: RunningAndWaiting
+    gpus: GpusInTime | UnsetType = UNSET
+
+    @property
+    def has_other_gpus(self) -> bool:
+        """Whether `gpus` tell something that `resources` do not."""
+        if (gpus := self.gpus) is UNSET:
+            return False
+        devices = [each for name, each in self.resources.items() if is_gpu(name)]
+        return (gpus.allocatable, gpus.in_use, gpus.waiting) != (
+            sum(each.allocatable for each in devices),
+            sum(each.in_use for each in devices),
+            sum(each.waiting for each in devices),
+        )
 
 
 class Timeline(TimelinePart, frozen=True, kw_only=True):
@@ -77,7 +109,7 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
 
     With `object`, also what happened to a gang or Pod meanwhile: its newest `attempts`, and in `held` which
     jobs had the nodes that it waited for, from when to when. `more_attempts` and `more_held` count those that
-    are left out. `waiting_since` is when that wait began.
+    are left out. `waiting_since` is when that wait began. `notes` say what is not counted.
     """
 
     step_seconds: int
@@ -88,6 +120,7 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
     held: tuple[NodesHeld, ...] = ()
     more_held: int = 0
     waiting_since: str | None = None
+    notes: tuple[str, ...] = ()
 
 
 class _Span(NamedTuple):

@@ -1,0 +1,68 @@
+"""A timeline has the GPUs of the report, if that is quick and the user sees all namespaces."""
+
+import msgspec
+import pytest
+
+from ganger.cli.text.timeline import render_timeline
+from ganger.domain.kube.times import SECOND
+from ganger.queries.past import gpus_in_time
+from ganger.queries.past.gpus_in_time import with_gpus
+from ganger.queries.past.timeline import timeline
+from support.objects.build import node, pod
+from support.objects.mixed_gpus import job_with, supply
+from support.running.api_world import BOOK, NODES, PODS, Api
+from support.running.observed import added, observed
+from support.running.tokens import bearer, require_tokens
+
+
+@pytest.fixture
+def sliced(api: Api) -> Api:
+    """Two cards in four time slices each. One slice is in use, and ten seconds later a Pod wants all."""
+    api.post(NODES, node("n1", gpu=8, labels={"nvidia.com/gpu.replicas": "4"}))
+    api.post(PODS, pod("small", gpu=1))
+    api.settle()
+    api.clock.advance_to(api.clock.now() + 10 * SECOND)
+    api.post(PODS, pod("big", gpu=8))
+    api.settle()
+    return api
+
+
+def test_cards_beside_the_resources(sliced: Api) -> None:
+    first, *_, last = sliced.get(f"{BOOK}/timeline?points=3")["moments"]
+    assert first["gpus"] == {"allocatable": 2, "inUse": 0.25, "waiting": 0}
+    assert last["gpus"] == {"allocatable": 2, "inUse": 0.25, "waiting": 2}
+    assert last["resources"]["nvidia.com/gpu"] == {"allocatable": 8, "inUse": 1, "waiting": 8}
+
+
+def test_the_page_shows_them_first(sliced: Api) -> None:
+    assert "0.25 of 2 GPU cards in use, 2 waiting" in sliced.client.get("/ui").text
+    assert "1 of 8 GPUs in use, 8 waiting" in sliced.client.get("/ui?resource=nvidia.com/gpu").text
+
+
+@pytest.mark.parametrize(("phases", "is_shown"), [((), True), (("Unbound",) * 3, False)])
+def test_people_see_them_where_they_differ(phases, is_shown, tmp_path) -> None:
+    with observed(tmp_path, added(*supply("whole"), *job_with("whole", "a", 3, *phases))) as cluster:
+        found = with_gpus(cluster, timeline(cluster))
+    assert msgspec.to_builtins(found.moments[-1].gpus) == {"allocatable": 8, "inUse": 0, "waiting": 6}
+    assert ("GPU cards  0 of 8 in use, 6 waiting" in render_timeline(found).plain) is is_shown
+
+
+def test_a_long_fold_must_be_asked_for_once(sliced: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(gpus_in_time, "MOST_WORK", 3)
+    found = sliced.get(f"{BOOK}/timeline")
+    assert "gpus" not in found["moments"][-1]
+    assert "--gpus" in found["notes"][0]
+    page = sliced.client.get("/ui").text
+    assert 'id="chart-of-gpu-cards"' in page
+    assert "GPU cards in use" not in page
+    assert "gpus" in sliced.get(f"{BOOK}/timeline?gpus=true")["moments"][-1]
+    assert "gpus" in sliced.get(f"{BOOK}/timeline")["moments"][-1]
+
+
+def test_a_tenant_gets_none(sliced: Api, tmp_path) -> None:
+    require_tokens(sliced, tmp_path, ada={"namespaces": ["other"]})
+    found = sliced.client.get(f"{BOOK}/timeline?gpus=true", headers=bearer("ada")).json()
+    assert "gpus" not in found["moments"][-1]
+    page = sliced.client.get("/ui?resource=gpu-cards", headers=bearer("ada"))
+    assert page.status_code == 200
+    assert "GPU cards" not in page.text
