@@ -21,6 +21,7 @@ _FEWER: Final = (95, 88, 75)
 class Goal(NamedTuple):
     """Every job starts, none is stranded, and the `figure` of the waits is at most `seconds`.
 
+    A job that is deleted while it waits need not start, if it has waited at most `seconds` by then.
     A goal for the longest wait also holds for each Pod that is owed a node (`pod_waits.py`).
     In a GoalRun, it holds for the counted jobs and for those elsewhere, each on their own (`job_sets.py`).
     """
@@ -33,7 +34,9 @@ class Goal(NamedTuple):
         if isinstance(run, GoalRun):
             return self.is_met_by(run.counted) and self.is_met_by(run.elsewhere)
         pods = run.pod_waits
-        if run.never_started or pods.stranded or (self.figure == "max" and pods.max > self.seconds):
+        if run.never_started > run.withdrawn.jobs or run.withdrawn.max > self.seconds:
+            return False
+        if pods.stranded or (self.figure == "max" and pods.max > self.seconds):
             return False
         waits = (run.wait_seconds, *(each.wait_seconds for each in run.groups if self.in_each_group))
         return all(self.figure_of(each) <= self.seconds for each in waits)

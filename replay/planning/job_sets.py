@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import cards_of, gpu_amounts
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.times import SECOND
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import queue_of
@@ -24,6 +25,7 @@ from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
 from ganger.replay.planning.queues.objects import objects_over_time
 from ganger.replay.planning.run import Run
 from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.replay.planning.withdrawals import Withdrawn
 
 
 class JobSets(NamedTuple):
@@ -45,6 +47,7 @@ class SetWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     wait_seconds: WaitSeconds
     pod_waits: PodWaits = PodWaits()
     groups: tuple[GroupWaits, ...] = ()
+    withdrawn: Withdrawn = Withdrawn()
 
 
 class GoalRun(Run, frozen=True, kw_only=True, rename="camel"):
@@ -130,10 +133,19 @@ def set_waits(
     own = {index: waits[number] for index, number in enumerate(numbers) if number in waits}
     groups = groups_of(some, own, by)
     names = [job.name for job in load.jobs]
+    not_started = (job for index, job in enumerate(some.jobs) if index not in own)
+    deleted = [waited_in_vain(load, job) for job in not_started if job.deleted_after_us is not None]
     return SetWaits(
         jobs=sum(each.jobs for each in groups),
         never_started=sum(each.never_started for each in groups),
         wait_seconds=wait_seconds([(own[n], gpus) for n, gpus in enumerate(some.gpus()) if n in own]),
         pod_waits=PodWaits() if owed is None else owed.waits(names, frozenset(numbers)),
         groups=groups,
+        withdrawn=Withdrawn(len(deleted), round(max(deleted, default=0) / SECOND, 3)),
     )
+
+
+def waited_in_vain(load: Load, job: Job) -> int:
+    """The microseconds until a job that never started was deleted, or the record ended; 0 if unknown."""
+    end = load.end_us if job.deleted_after_us is None else job.submitted_us + job.deleted_after_us
+    return 0 if end is None else max(end - max(job.submitted_us, load.begin_us) + job.delay_us, 0)

@@ -15,8 +15,8 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import so_many
 from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.job_sets import SetWaits, set_waits
-from ganger.replay.planning.load import Job, Load
+from ganger.replay.planning.job_sets import SetWaits, set_waits, waited_in_vain
+from ganger.replay.planning.load import Load
 from ganger.replay.planning.waits import GroupWaits
 
 _FACTOR: Final = 2
@@ -43,14 +43,9 @@ def replayed(load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: s
         if job.waited_us is not None:
             real[number] = job.waited_us
             ran.update({number: waits[number]} if number in waits else {})
-        elif not job.is_in_place and (at_least := _waited_in_vain(load, job)) > 0:
+        elif not job.is_in_place and (at_least := waited_in_vain(load, job)):
             real[number], ran[number] = at_least, min(waits.get(number, at_least), at_least)
     return Replayed(set_waits(load, list(real), real, by), set_waits(load, list(real), ran, by))
-
-
-def _waited_in_vain(load: Load, job: Job) -> int:
-    """In microseconds; 0 if that is not known."""
-    return 0 if load.end_us is None else load.end_us - max(job.submitted_us, load.begin_us) + job.delay_us
 
 
 def why_far(goal: Goal, one: Replayed) -> str | None:

@@ -19,7 +19,7 @@ from ganger.replay.planning.job_sets import GoalRun, JobSets, SetWaits, job_sets
 from ganger.replay.planning.load import CannotPlan, Load
 from ganger.replay.planning.memory import refuse_too_large
 from ganger.replay.planning.model_error import Replayed, replayed
-from ganger.replay.planning.node_pool import nodes_of
+from ganger.replay.planning.node_pool import has_changed, nodes_of
 from ganger.replay.planning.pod_waits import OwedNodes
 from ganger.replay.planning.queues.limits import not_modelled
 from ganger.replay.planning.run import Run, run_load
@@ -31,13 +31,16 @@ _UNCHECKED: Final = "The real nodes are not known, so no run was checked against
 
 
 class RunName(NamedTuple):
+    """In a run that has its nodes `as_recorded`, they come and go, and `nodes` is the size of the pool."""
+
     policy: str
     queues: str | None
     nodes: int
+    as_recorded: bool = False
 
 
 def name_of(run: Run) -> RunName:
-    return RunName(run.policy, run.queues, run.nodes)
+    return RunName(run.policy, run.queues, run.nodes, run.nodes_as_recorded)
 
 
 class Recorded(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -118,8 +121,8 @@ class _Variant:
         return zstandard.compress(msgspec.msgpack.encode(self.load))
 
     def runs(self, policy: str) -> dict[int, GoalRun]:
-        """By their nodes."""
-        runs = (each.run for each in self.results.values())
+        """By the nodes that they have from their beginning to their end."""
+        runs = (each.run for name, each in self.results.items() if not name.as_recorded)
         return {run.nodes: run for run in runs if run.policy == policy and isinstance(run, GoalRun)}
 
 
@@ -230,13 +233,15 @@ class Planner:
 
     def _replayed(self, unchanged: Unchanged) -> tuple[Replayed, ...]:
         """From a run that was made already, if there is one."""
+        wanted = RunName("", None, len(self._pool), has_changed(unchanged.load, self._pool))
         for variant in self._variants.values():
             for name, result in variant.results.items() if variant.load == unchanged.load else ():
-                if (name.nodes, self._policies[name.policy]) == (len(self._pool), unchanged.config):
+                has_its_nodes = (name.nodes, name.as_recorded) == (wanted.nodes, wanted.as_recorded)
+                if has_its_nodes and self._policies[name.policy] == unchanged.config:
                     return result.replayed
         variant = _Variant(unchanged.load, self._pool, self._goal)
-        self._await([(variant, name := RunName("", None, len(self._pool)), unchanged.config)])
-        return variant.results[name].replayed
+        self._await([(variant, wanted, unchanged.config)])
+        return variant.results[wanted].replayed
 
     def _make(self, variants: Mapping[str | None, _Variant], wanted: Iterable[RunName]) -> None:
         new = {name for name in wanted if name not in variants[name.queues].results}
@@ -284,14 +289,14 @@ def _run(
     ends: list[tuple[Mapping[int, int], OwedNodes]] = []
     run = run_load(
         load,
-        nodes_of(load, pool, name.nodes),
+        load.nodes if name.as_recorded else nodes_of(load, pool, name.nodes),
         config,
         policy=name.policy,
         count=name.nodes,
         by=by,
         on_end=lambda waits, owed: ends.append((waits, owed)),
     )
-    run = replace(run, queues=name.queues)
+    run = replace(run, queues=name.queues, nodes_as_recorded=name.as_recorded)
     if sets is None:
         return _Result(run)
     ((waits, owed),) = ends

@@ -51,6 +51,11 @@ def doubts_of(goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replaye
         jobs = so_many(count, "job") + (" that may need GPUs" if sets.counts_gpu_jobs else "")
         reasons = "; ".join(f"{each} {why}" for why, each in left_out.items())
         doubts.append(Doubt("leftOut", f"The runs leave out {jobs}: {reasons}."))
+    if load.with_fractions:
+        jobs = so_many(load.with_fractions, "job")
+        doubts.append(
+            Doubt("leftOut", f"The runs leave out the GPUs of {jobs}: they are fractions in annotations.")
+        )
     if far := next(filter(None, (why_far(goal, each) for each in unchanged)), None):
         doubts.append(
             Doubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
@@ -98,10 +103,12 @@ def notes_of(
 def _miss(goal: Goal, waits: SetWaits) -> str:
     """How these jobs miss the goal, as a clause."""
     pods = waits.pod_waits
-    if never := waits.never_started:
+    if never := waits.never_started - waits.withdrawn.jobs:
         return f"{never} of these jobs never {number_of(never, 'starts', 'start')}"
     if pods.stranded:
         return f"Pods of {so_many(pods.stranded, 'job')} are left without a node, such as {pods.job}"
+    if waits.withdrawn.max > goal.seconds:
+        return f"one of these jobs waits {duration_of_seconds(waits.withdrawn.max)} until it is deleted"
     rows = [("", waits.wait_seconds)]
     rows += ((f" in {each.name}", each.wait_seconds) for each in waits.groups if goal.in_each_group)
     for where, figures in rows:

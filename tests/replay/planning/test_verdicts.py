@@ -11,7 +11,10 @@ from ganger.replay.planning.load import QueueChange, Workload
 from ganger.replay.planning.model_error import replayed, why_far
 from ganger.replay.planning.node_pool import pool_like
 from ganger.replay.simulating.trace_jobs import GPU_MODEL
-from support.questions.goals import TraceJob, load_of
+from ganger.testing.manifests import pod
+from support.objects.gpu_cluster import job, nodes
+from support.questions.goals import TraceJob, answer, load_of
+from tests.replay.planning.test_runs import Story
 
 MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gpus=0)]
 
@@ -36,12 +39,12 @@ def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
         return QueueChange(0, kind, name, canonical({**manifest, "spec": spec}))
 
     queues, jobs, load = [], [], load_of([TraceJob()] * 2)
-    for job, name in zip(load.jobs, ("a100", "h100"), strict=True):
+    for each, name in zip(load.jobs, ("a100", "h100"), strict=True):
         flavor = {"name": name, "resources": [{"name": "nvidia.com/gpu", "nominalQuota": 8}]}
         group = {"coveredResources": ["nvidia.com/gpu"], "flavors": [flavor]}
         queues.append(change("ResourceFlavor", name, {"nodeLabels": {GPU_MODEL: name.upper()}}))
         queues.append(change("ClusterQueue", name, {"namespaceSelector": {}, "resourceGroups": [group]}))
-        jobs.append(replace(job, queue=name, workload=Workload()))
+        jobs.append(replace(each, queue=name, workload=Workload()))
     load = replace(load, jobs=tuple(jobs), queues=tuple(queues))
     assert job_sets(load, pool_like(load, "h100"))[:2] == ((1,), (0,))
 
@@ -68,3 +71,36 @@ def test_far_from_the_record(real, ran, limit, is_far):
     load = replace(load, end_us=load.begin_us + 1000 * SECOND)
     compared = replayed(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
     assert (why_far(Goal("p95", limit), compared) is not None) == is_far
+
+
+@pytest.mark.parametrize(("deleted_after_s", "needed"), [(10, 1), (90, 2)])
+def test_a_job_that_was_deleted_while_it_waited_counts_if_it_waited_too_long(deleted_after_s, needed):
+    load = load_of([TraceJob(model="H100")] * 2)
+    second = replace(load.jobs[1], deleted_after_us=deleted_after_s * SECOND)
+    assert answer(replace(load, jobs=(load.jobs[0], second)), Goal("p95", 60)).nodes == needed
+
+
+@pytest.mark.parametrize(
+    ("other", "reason"),
+    [
+        pytest.param(pod("p", gpu=1, gates=["example.com/x"]), "kept their gates", id="gated with a GPU"),
+        pytest.param(pod("p", gates=["example.com/x"]), None, id="gated without"),
+        pytest.param(
+            pod("p", node="n0", schedulerName="kai-scheduler", annotations={"gpu-fraction": "0.5"}),
+            "fractions",
+            id="a fraction",
+        ),
+    ],
+)
+def test_what_a_run_lacks_of_a_store(sqlite_store, other, reason):
+    load = Story(sqlite_store, *nodes(1), *job("a", 1, runs=5), other).then(10).load()
+    found = answer(load, Goal("p95", 60), like="n0")
+    assert [reason in each.message for each in found.doubts] == ([True] if reason else [])
+    assert found.nodes == (None if reason else 1)
+
+
+def test_the_record_is_compared_with_a_run_whose_nodes_come_when_they_came(sqlite_store):
+    story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=900), *job("b", 8, runs=900))
+    load = story.then(600, nodes(2)[1]).then(2000).load()
+    found = answer(load, Goal("p95", 60), like="n0")
+    assert (found.nodes, found.doubts) == (2, ())
