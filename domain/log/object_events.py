@@ -69,11 +69,18 @@ class NodeDeleted(Deleted, frozen=True):
     """A node was deleted; its Pods stay until something deletes them."""
 
 
+class PodTimes(Fact, frozen=True, kw_only=True):
+    """Times from the status of a Pod, in microseconds. They date what the log has seen late."""
+
+    finished: int | None = None
+    """When its last container ended. Only the first event that shows the Pod ended has it."""
+    scheduled: int | None = None
+    """When it got its node, if that was before its `startTime` and the log did not see it."""
+
+
 class PodAdded(Fact, frozen=True, kw_only=True):
     """A Pod was created, pending or already bound to `node`."""
 
-    finished: int | None = None
-    """When the last container ended, in microseconds. Only a record of a real cluster has it."""
     group: str | None = None
     """The key of the Pod's PodGroup, if it has a group."""
     key: str
@@ -82,6 +89,8 @@ class PodAdded(Fact, frozen=True, kw_only=True):
     """The name of the node, if the Pod is bound already."""
     object: msgspec.Raw
     """The whole manifest after admission. The log of a real cluster may keep only some fields."""
+    times: PodTimes | None = None
+    """The Pod's own times, which the kept manifest lacks. Only the log of a real cluster has them."""
     wait: Wait | None = None
     """Since when the Pod has waited. Only `ganger schedule` writes it, for its pending Pods."""
 
@@ -91,8 +100,6 @@ class PodUpdated(Fact, frozen=True, kw_only=True):
 
     deletion: Deletion | None = None
     """Set if the deletion of the Pod began."""
-    finished: int | None = None
-    """When the last container ended, in microseconds. Only a record of a real cluster has it."""
     group: str | None = None
     """The key of the Pod's PodGroup, if it has a group."""
     key: str
@@ -105,6 +112,8 @@ class PodUpdated(Fact, frozen=True, kw_only=True):
     """Whether the Pod's eviction was called off before a real cluster had deleted the Pod."""
     status: msgspec.Raw | UnsetType = UNSET
     """The new `status` of the Pod, if only the status changed."""
+    times: PodTimes | None = None
+    """The Pod's own times, which the kept manifest lacks. Only the log of a real cluster has them."""
     wait: Wait | None = None
     """Since when the Pod has waited. An event with this field has no other change."""
 

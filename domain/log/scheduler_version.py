@@ -20,6 +20,7 @@ RULES = 4
    Under the policy `gpu`, stuck Pods free nothing, jobs avoid nodes that refuse them, and futile preemptions
    and holds pause. Capacity is kept for a gang that has lost all members. A gang's minimum includes its head,
    and affinity among members is a topology. Namespaces take turns at holding single places.
+   A resource is a GPU by the words in its name, and the partitions of AMD are GPUs.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

@@ -38,6 +38,7 @@ from ganger.domain.log.events import (
     PodDeleted,
     PodNominated,
     PodPlaced,
+    PodTimes,
     PodUpdated,
     VerdictObserved,
     Wait,
@@ -77,7 +78,7 @@ from ganger.live.observing.observed_manifests import (
 )
 from ganger.live.observing.observed_pods import EncodedPod, status_of
 from ganger.live.observing.observed_waits import ObservedWaits
-from ganger.live.observing.pod_ends import finished_at
+from ganger.live.observing.pod_times import new_times
 from ganger.live.observing.resized_pods import with_counted_requests
 from ganger.live.observing.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
 from ganger.live.read_kinds.event_slots import is_kept
@@ -256,9 +257,7 @@ class Observer:
         if wait is not None and known is not None:  # before the manifest that removes its gates
             yield self._wait_changed(key, wait)
         if now != known:
-            has_just_ended = node and phase in TERMINAL_PHASES and (known is None or known.phase != phase)
-            finished = finished_at(seen.object) if has_just_ended else None
-            yield from _pod_changes(key, known, now, body, wait, finished)
+            yield from _pod_changes(key, known, now, body, wait, new_times(pod, seen.object, known))
             self._known[POD.name, key] = now
         yield from self._gangs.put_pod(key, pod, group)
         if verdicts:
@@ -470,15 +469,15 @@ def _pod_changes(
     now: Known,
     body: msgspec.Raw | None,
     wait: Wait | None,
-    finished: int | None,
+    times: PodTimes | None,
 ) -> list[Payload]:
     """The events from `known` to `now`; `body` is the manifest, if that has changed."""
     group, node = now.group, now.node
     if known is None:
         assert body is not None, "a new Pod has a manifest"
-        return [PodAdded(key=key, group=group, node=node, object=body, wait=wait, finished=finished)]
+        return [PodAdded(key=key, group=group, node=node, object=body, wait=wait, times=times)]
     if body is not None:
-        return [PodUpdated(key=key, group=group, node=node, object=body, finished=finished)]
+        return [PodUpdated(key=key, group=group, node=node, object=body, times=times)]
     changes: list[Payload] = []
     if known.group != group:
         changes.append(PodUpdated(key=key, group=group, node=known.node))
@@ -486,7 +485,7 @@ def _pod_changes(
         changes.append(PodPlaced(pod=key, uid=now.uid, group=group, node=node))
     if (known.phase, known.start_time) != (now.phase, now.start_time):
         status = status_of(now.phase, now.start_time)
-        changes.append(PodUpdated(key=key, group=group, node=node, status=status, finished=finished))
+        changes.append(PodUpdated(key=key, group=group, node=node, status=status, times=times))
     return changes
 
 

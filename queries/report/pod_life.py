@@ -11,6 +11,7 @@ import msgspec
 from ganger.domain.gpus.counts import NO_GPUS, PodGpus
 from ganger.domain.gpus.fractions import GpuFraction
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.owners import Maker
 from ganger.queries.report.rows import Period
@@ -32,6 +33,7 @@ class Seen(NamedTuple):
 GATED, PENDING, ON_NODE, SUCCEEDED, OVER = STAGES = range(5)
 """Of a Pod. One that is OVER has failed, or is being deleted without a node."""
 
+_NO_TIMES: Final = PodTimes()
 _ENDED: Final = {"Succeeded": SUCCEEDED, "Failed": OVER}
 
 
@@ -69,9 +71,8 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     def is_undated(self) -> bool:
         return self.stage > ON_NODE and self.released is None and bool(self.node)
 
-    def read(self, pod: Pod, seen: Seen, finished: int | None = None) -> None:
-        """`finished` is the Pod's own time of its end."""
-        was_seen = self.stage <= ON_NODE
+    def read(self, pod: Pod, seen: Seen, times: PodTimes | None = None) -> None:
+        was_seen, times = self.stage <= ON_NODE, times or _NO_TIMES
         self.is_leaving = pod.phase == "Failed" or pod.deletion is not None
         if pod.node is None:
             self.charge(self.gpus, seen.at)  # its binding may have failed
@@ -81,11 +82,11 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
             return
         self.node, self.stage = pod.node, _ENDED.get(pod.phase, ON_NODE)
         if self.started is None:
-            self._read_start(pod, seen)
-        if self.stage > ON_NODE and self.released is None and (was_seen or finished is not None):
-            self.released, self.is_exact = seen.when(finished), finished is not None
+            self._read_start(pod, seen, times.scheduled)
+        if self.stage > ON_NODE and self.released is None and (was_seen or times.finished is not None):
+            self.released, self.is_exact = seen.when(times.finished), times.finished is not None
 
-    def _read_start(self, pod: Pod, seen: Seen) -> None:
+    def _read_start(self, pod: Pod, seen: Seen, scheduled: int | None) -> None:
         """A `startTime` tells when the kubelet took the Pod. It dates the start if the log missed that."""
         phase, own = pod.phase, pod.started_us
         if phase == "Failed" and self.may_not_have_run:
@@ -94,7 +95,8 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
         has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
         if self.bound is None or self.bound == seen.at:
             taken = seen.when(pod.created_us if own is None and has_run and self.bound is None else own)
-            self.bound = max(self.created, min(taken, pod.condition.since) if pod.condition else taken)
+            scheduled = min(seen.when(scheduled), pod.condition.since if pod.condition else seen.at)
+            self.bound = max(self.created, min(taken, scheduled))
             self.started, self.charged = max(self.bound, taken) if has_run else None, self.bound
         elif has_run:
             self.started = seen.at if phase == "Running" else max(self.bound, own or 0)

@@ -49,14 +49,14 @@ class TrackedPods:
     def added(self, added: ev.PodAdded) -> None:
         pod, metadata = self._state.pods[added.key], _decode(added.object).metadata
         fraction = _fraction(bytes(metadata.annotations)) if may_have_fraction(pod.spec) else None
-        self.add(pod, _maker(bytes(metadata.owners), pod.labels), fraction, added.finished)
+        self.add(pod, _maker(bytes(metadata.owners), pod.labels), fraction, added.times)
 
     def add(
-        self, pod: Pod, maker: Maker, fraction: GpuFraction | None, finished: int | None = None
+        self, pod: Pod, maker: Maker, fraction: GpuFraction | None, times: ev.PodTimes | None = None
     ) -> PodLife:
         life = PodLife(maker, self.seen.when(pod.created_us), pod.group, fraction)
         life.gpus = self._nodes.counts.of_pod(pod, fraction)
-        life.read(pod, self.seen, finished)
+        life.read(pod, self.seen, times)
         job = self._filing.job_for(pod.subject, maker)
         if not job.pods:
             job.labels, job.asks = dict(pod.labels) | job.labels, job.asks if job.life.bound else ()
@@ -88,7 +88,7 @@ class TrackedPods:
                 self._filing.file_again(subject, job)
 
     def updated(self, updated: ev.PodUpdated) -> None:
-        if (life := self.changed(updated.key, updated.finished)) is None:
+        if (life := self.changed(updated.key, updated.times)) is None:
             return
         if updated.spared:
             life.preempted = None
@@ -103,7 +103,7 @@ class TrackedPods:
         self._filing.file_again(pod.subject)
         self._adopt_group(pod)
 
-    def changed(self, key: str, finished: int | None = None) -> PodLife | None:
+    def changed(self, key: str, times: ev.PodTimes | None = None) -> PodLife | None:
         subject = f"Pod/{key}"
         if (job := self._filing.job_of.get(subject)) is None:
             return None
@@ -114,7 +114,7 @@ class TrackedPods:
             had_gpus, life.gpus = life.gpus.need is not None, self._nodes.counts.of_pod(pod, life.fraction)
             if not had_gpus:
                 self._ask(job, life)
-        life.read(pod, self.seen, finished)
+        life.read(pod, self.seen, times)
         job.counts.add(life, 1)
         if stage != life.stage or started != life.started:
             if stage <= ON_NODE < life.stage and life.node:

@@ -10,11 +10,11 @@ from support.running.tokens import bearer, require_tokens
 REPORT = f"{BOOK}/report"
 
 
-@pytest.mark.parametrize("by", ["namespace", "queue", "size", "job"])
+@pytest.mark.parametrize("by", ["namespace", "queue", "size", "model", "label=team", "job"])
 def test_a_tenant_gets_the_totals_of_the_own_jobs(api, tmp_path, by):
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
     theirs = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "zz"}}
-    pods = pod("zzrun", namespace="zz", gpu=5), pod("run", gpu=1), pod("large", gpu=16)
+    pods = pod("zzrun", namespace="zz", gpu=5), pod("run", gpu=1), pod("large", gpu=8)
     api.served.cluster.apply([node("n", gpu=8), theirs, *pods])
     api.settle()
     api.clock.advance_to(api.clock.now() + 3600 * SECOND)
@@ -29,7 +29,9 @@ def test_a_tenant_gets_the_totals_of_the_own_jobs(api, tmp_path, by):
     assert api.client.get(f"{REPORT}?namespace=zz", headers=bearer("ada")).status_code == 403
 
 
-@pytest.mark.parametrize("query", ["by=team", "since=soon", "until=x", "since=-1h&until=-2h", "at=1"])
+@pytest.mark.parametrize(
+    "query", ["by=team", "by=label=", "since=soon", "until=x", "since=-1h&until=-2h", "at=1"]
+)
 def test_a_refusal_names_the_parameter(api, query):
     reply = api.client.get(f"{REPORT}?{query}")
     assert (reply.status_code, reply.json()["message"].partition(":")[0]) == (400, query.partition("=")[0])

@@ -43,7 +43,7 @@ def test_a_store_and_a_server_give_the_same_report(ganger, folder):
         assert json.loads(ganger(*asked, "json", "--server", server.url).out) == found
         for source in ((), ("--server", server.url)):
             assert "must not be after until" in ganger.error("report", "--since=1h", "--until=2h", *source)
-    assert "'team' is not one of 'namespace', 'queue'" in ganger.error("report", "--by", "team")
+    assert "'team' must be one of namespace, queue" in ganger.error("report", "--by", "team")
 
 
 def test_a_running_cluster_counts_all_namespaces_that_can_be_read(ganger, folder):
@@ -75,3 +75,22 @@ def test_a_name_stays_text(name):
     (row,) = csv.DictReader(report_csv(report, "job").split("\n"))
     assert [row[each][0] for each in ("name", "namespace", "kind", "queue")] == ["'"] * 4
     assert not {"\r", "\n", "\x1b"} & set("".join([*row.values(), *report_lines(report, "job")]))
+
+
+def test_a_report_by_model_has_the_allocatable_gpu_hours(ganger):
+    header, first, *_ = ganger("report", "-f", LENT, "--by", "model").out.splitlines()
+    assert (header.split()[:: len(header.split()) - 1], first.split()[0]) == (
+        ["MODEL", "ALLOCATABLE"],
+        "(unknown)",
+    )
+    assert (
+        ganger("report", "-f", LENT, "--by", "model", "-o", "csv")
+        .out.split()[0]
+        .endswith("allocatable_gpu_hours")
+    )
+
+
+def test_csv_escapes_a_formula_in_the_value_of_a_label():
+    job = JobRow("1", "Job", "a", "x", "", 0, 0, labels={"team": "=1+1"})
+    report = report_of(Projection(0, 1, [job], []), by="label=team")
+    assert report_csv(report, "label=team").splitlines()[1].startswith("'=1+1,")

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import GROUPS
+from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
@@ -41,20 +42,22 @@ def _job(namespace: str, **periods: tuple[Period, ...]) -> JobRow:
 def test_a_series_has_the_mean_of_all_instants(
     drawn: list[tuple[int, int | None, int]], edges: list[int]
 ) -> None:
-    periods = tuple(Period(at, None if length is None else at + length, gpus) for at, length, gpus in drawn)
+    periods = tuple(
+        Period(at, None if length is None else at + length, gpus * CARD) for at, length, gpus in drawn
+    )
     jobs = [_job(name, allocated=periods, waiting=periods) for name in ("ours", "theirs")]
     found = series_of(Projection(0, 30, jobs, []), edges, "ours".__eq__)
     gpus = [
         sum(p.gpus for p in periods if p.begin <= at and (p.end is None or at < p.end)) for at in range(30)
     ]
-    means = [sum(gpus[begin:end]) / (end - begin) for begin, end in pairwise(edges)]
+    means = [sum(gpus[begin:end]) / ((end - begin) * CARD) for begin, end in pairwise(edges)]
     assert (found.waiting, found.allocated) == (means, {"ours": means} if any(means) else {})
 
 
 def test_a_long_queue_takes_no_height_from_the_cluster_and_small_namespaces_are_one() -> None:
-    jobs = [_job(f"n{gpus}", allocated=(Period(0, None, gpus),)) for gpus in range(1, 10)]
-    jobs.append(_job("queued", waiting=(Period(0, None, 90_000),)))
-    chart = gpu_chart(Projection(0, HOUR, jobs, [Capacity(0, 45)]), 0, HOUR, lambda _: True)
+    jobs = [_job(f"n{gpus}", allocated=(Period(0, None, gpus * CARD),)) for gpus in range(1, 10)]
+    jobs.append(_job("queued", waiting=(Period(0, None, 90_000 * CARD),)))
+    chart = gpu_chart(Projection(0, HOUR, jobs, [Capacity(0, 45 * CARD)]), 0, HOUR, lambda _: True)
     assert chart is not None
     assert [each.name for each in chart.layers] == ["n9", "n8", "n7", "n6", "n5", "n4", "3 others"]
     assert chart.layers[-1].path == chart.allocatable == chart.waiting == "M0 7.4V7.4H100"
@@ -82,6 +85,23 @@ def test_the_page_has_the_figures_of_its_json(busy: Api) -> None:
     ]
 
 
+def test_the_page_groups_by_model_and_by_a_label_whose_value_is_no_markup(api: Api) -> None:
+    runs = pod("runs", gpu=2, nodeName="n1")
+    runs["metadata"]["labels"] = {"team": "<b>x</b>"}
+    record = Advising(
+        api.served.cluster.log.store, node("n1", gpu=8, labels={"nvidia.com/gpu.product": "L4"})
+    )
+    record.see(runs)
+    record.clock.advance_to(record.clock.now() + HOUR)
+    record.see(node("n2"))
+    api.clock.advance_to(record.clock.now())
+    assert "L4 2.00 8.01 1 " in _page(api, "/ui/report?by=model").text
+    page = _page(api, "/ui/report?label=team")
+    assert "By label team" in page.text
+    assert "<b>x</b> 2.00 1 " in page.text
+    assert "<b>x</b> 2.00 1 " in _page(api, next(each for each in page.links if "sort=p95" in each)).text
+
+
 def test_a_tenant_sees_no_gpus_of_others_in_the_chart(busy: Api, tmp_path: Path) -> None:
     require_tokens(busy, tmp_path, a={"namespaces": ["a"]}, b={"namespaces": ["b"]})
     a, b = (Page(busy.client.get("/ui/report?since=-1h", headers=bearer(each)).text) for each in "ab")
@@ -107,6 +127,7 @@ def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
         ("until=2001-01-01", 200, "the window is outside of that time"),
         ("since=-1h&until=-2h", 400, "must not be after until"),
         ("since=soon", 400, 'since: Invalid value: "soon": must be a time'),
+        ("label=<b>", 400, "by: Invalid value: 'label=<b>': must have the key of a label"),
         ("sort=size", 400, "must be one of name, gpuHours"),
     ],
 )

@@ -1,0 +1,248 @@
+"""The accounts of a record of a mixed cluster, against a tally of its own."""
+
+from collections import Counter
+from copy import deepcopy
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.queries.report.projection import projection_of
+from ganger.queries.report.report import report_of
+from ganger.queries.report.summary import summary_of
+from ganger.store.engine import open_store
+from support.objects.job_objects import batch_job, made, owned
+from support.objects.mixed_gpus import GPU, WAYS, job_with, supply
+from support.questions.creating import CREATED, spec_of, thing
+from support.running.advising import Advising
+from support.running.observed import added, observed
+from support.suite.rounds import rounds
+
+HOUR = 3600 * SECOND
+TEMPLATE = {"spec": spec_of({"cpu": "1"}, {GPU: "2"})}
+
+
+class Record(Advising):
+    """Objects are as old as the moment at which it first sees them."""
+
+    def __init__(self, store, *objects):
+        super().__init__(store)
+        self.begin, self._created = self.clock.now(), {}
+        self.put(*objects)
+
+    def put(self, *objects, gone=False):
+        for each in map(deepcopy, objects):
+            metadata, key = each["metadata"], (each["kind"], each["metadata"]["name"])
+            metadata["creationTimestamp"] = self._created.setdefault(key, rfc3339(self.clock.now()))
+            if each.get("status", {}).get("startTime") == CREATED:
+                each["status"]["startTime"] = metadata["creationTimestamp"]
+            self.write([{"type": "DELETED" if gone else "ADDED", "object": each}])
+            if gone:
+                del self._created[key]
+        return self
+
+    def after(self, hours):
+        self.clock.advance_to(self.clock.now() + int(hours * HOUR))
+        return self
+
+    def time(self, hours):
+        return rfc3339(self.begin + int(hours * HOUR))
+
+    def report(self, by="job"):
+        self.put(
+            thing("Namespace", f"at-{self.clock.now()}", namespace="")
+        )  # a record ends with its last event
+        return report_of(projection_of(self.cluster), by=by)
+
+
+def _node(way="whole", ready=None, labels=(), **spec):
+    node = supply(way)[0] | {"spec": spec}
+    node["metadata"]["labels"] |= dict(labels)
+    node["status"]["conditions"] = [] if ready is None else [{"type": "Ready", **ready}]
+    return node
+
+
+def _pod(name, by, phase="Running", **status):
+    spec = TEMPLATE["spec"] | ({"nodeName": "whole"} if phase else {})
+    status = {"phase": phase, "startTime": CREATED, **status} if phase else {"phase": "Pending"}
+    return owned(thing("Pod", name, spec=spec, status=status), by)
+
+
+@settings(max_examples=rounds(15, ci=60), deadline=None)
+@given(st.lists(st.tuples(st.sampled_from(sorted(WAYS)), st.integers(0, 4)), min_size=1, max_size=10))
+def test_gpu_hours_are_those_of_a_tally_and_never_exceed_the_allocatable_ones(tmp_path_factory, turns):
+    """In each hour a Job starts on a node, if its Pods fit, or else the oldest Pod of that node goes."""
+    store = open_store(str(tmp_path_factory.mktemp("record") / "a.db"), create=True, durable=False)
+    ways = sorted({way for way, _ in turns})
+    record = Record(store, *(each for way in ways for each in supply(way)))
+    running, tally = {way: {} for way in ways}, Counter[str]()
+    for number, (way, count) in enumerate(turns):
+        jobs, how = running[way], WAYS[way]
+        if count and sum(how.of(len(pods)) for pods in jobs.values()) + how.of(count) <= how.cards:
+            objects = job_with(way, f"j{number}", count, *["Running"] * count)
+            record.put(*objects)
+            jobs[f"j{number}"] = objects[-count:]
+        elif pods := next(filter(None, jobs.values()), None):
+            record.put(pods.pop(), gone=True)
+        record.after(1)
+        tally.update({name: WAYS[on].of(len(pods)) for on in ways for name, pods in running[on].items()})
+    report = record.report()
+    store.close()
+    assert {each.name: each.gpu_hours for each in report.groups} == pytest.approx(dict(tally), abs=1e-5)
+    assert report.gpu_hours.allocatable == pytest.approx(len(turns) * sum(WAYS[way].cards for way in ways))
+    assert report.gpu_hours.allocated <= report.gpu_hours.allocatable
+    assert not report.notes
+
+
+def test_a_claim_is_divided_among_the_jobs_that_share_it(sqlite_store):
+    first, second = (job_with("shared-claim", name, 1, "Running") for name in ("a", "b"))
+    second[-1]["spec"]["resourceClaims"] = first[-1]["spec"]["resourceClaims"]
+    record = Record(sqlite_store, *supply("shared-claim"), *first).after(1).put(*second).after(1)
+    assert [(each.name, each.gpu_hours) for each in record.report().groups] == [("a", 3), ("b", 1)]
+
+
+def test_the_reservation_pod_of_kai_has_no_gpus_and_a_tenant_cannot_pass_for_it(sqlite_store):
+    def reserving(namespace):
+        pod = thing(
+            "Pod", "gpu-reservation-x", namespace=namespace, spec=TEMPLATE["spec"] | {"nodeName": "whole"}
+        )
+        pod["metadata"] |= {"labels": {"runai-gpu-group": "g"}, "uid": namespace}
+        return pod
+
+    record = Record(sqlite_store, _node(), reserving("kai-resource-reservation"), reserving("team")).after(1)
+    assert {each.name: each.gpu_hours for each in record.report("namespace").groups} == {
+        "kai-resource-reservation": 0,
+        "team": 2,
+    }
+
+
+def test_pods_count_as_slices_from_when_their_node_says_so(sqlite_store):
+    record = Record(sqlite_store, _node(), *job_with("whole", "a", 4, *["Running"] * 4)).after(1)
+    hours = record.put(_node(labels={f"{GPU}.replicas": "4"})).after(1).report().gpu_hours
+    assert (hours.allocated, hours.allocatable) == (8 + 2, 8 + 2)
+
+
+def test_a_resource_of_unknown_share_is_named(sqlite_store):
+    node = _node()
+    node["status"]["allocatable"]["volcano.sh/vgpu-number"] = "10"
+    (note,) = Record(sqlite_store, node).after(1).report().notes
+    assert "cannot tell what share of a card is behind volcano.sh/vgpu-number" in note
+
+
+def test_gpus_of_nodes_that_are_down_are_not_idle(sqlite_store):
+    record = Record(sqlite_store, _node(), *supply("mig"), *job_with("whole", "a", 1, "Unbound")).after(1)
+    record.put(_node(unschedulable=True)).after(2).put(_node(ready={"status": "Unknown"})).after(4)
+    report = record.report()
+    hours = report.gpu_hours
+    assert (hours.idle_while_jobs_waited, hours.on_cordoned_nodes, hours.on_nodes_not_ready) == (2, 16, 32)
+    assert summary_of(report)[-1] == (
+        "Of the cluster's GPU-hours, 32.0 were on nodes that were not ready, "
+        "and 16.0 were on nodes that were cordoned."
+    )
+
+
+def test_a_listed_node_was_ready_until_its_condition_changed(tmp_path):
+    at = [rfc3339(parse_rfc3339(CREATED) + hours * HOUR) for hours in (1, 3)]
+    late = thing("Namespace", "late", namespace="")
+    late["metadata"]["creationTimestamp"] = at[1]
+    node = _node(ready={"status": "False", "lastTransitionTime": at[0]})
+    with observed(tmp_path, added(*job_with("whole", "a", 1, "Unbound"), late, node), listed=True) as cluster:
+        hours = report_of(projection_of(cluster)).gpu_hours
+    assert (hours.idle_while_jobs_waited, hours.on_nodes_not_ready) == pytest.approx((2, 16), abs=0.01)
+
+
+def test_gpu_hours_go_to_each_model_and_the_wait_to_the_first(sqlite_store):
+    (job, first), (_, second) = (job_with(way, "a", 1, "Running") for way in ("time-slices", "mig-single"))
+    record = Record(sqlite_store, *supply("time-slices"), *supply("mig-single"), _node(), job).after(1)
+    record.put(first).after(4).put(first, gone=True).put(second).after(7)
+    found = [
+        (each.name, each.gpu_hours, each.allocatable_gpu_hours, each.wait_seconds.max)
+        for each in record.report("model").groups
+    ]
+    assert found == [("A100-SXM4-80GB", 3, 36, 0), ("T4", 1, 24, 3600), ("(unknown)", 0, 96, 0)]
+
+
+def test_a_label_is_that_of_the_job_else_of_its_pods_else_of_its_namespace(sqlite_store):
+    def labelled(manifest, **labels):
+        manifest["metadata"]["labels"] = manifest["metadata"].get("labels", {}) | labels
+        return manifest
+
+    (a, of_a), (b, of_b), plain = (job_with("whole", name, 1, "Running") for name in "abc")
+    objects = labelled(a, team="job"), labelled(of_a, team="lost"), b, labelled(of_b, team="pod"), *plain
+    space = labelled(thing("Namespace", "team", namespace=""), team="space")
+    record = Record(sqlite_store, _node(), space, *objects).after(1)
+    assert [(each.name, each.gpu_hours) for each in record.report("label=team").groups] == [
+        (name, 2) for name in ("job", "pod", "space")
+    ]
+    assert [(each.name, each.jobs) for each in record.report("label=other").groups] == [("(none)", 3)]
+
+
+def test_each_start_of_a_service_from_zero_is_a_row(sqlite_store):
+    def scaled(replicas):
+        return made("StatefulSet", "notebook", replicas=replicas, template=TEMPLATE)
+
+    runs, waits = _pod("notebook-0", scaled(1)), _pod("notebook-0", scaled(1), None)
+    record = Record(sqlite_store, _node(), scaled(0)).after(1)
+    assert record.report().groups == ()
+    record.put(scaled(1), runs).after(2).put(scaled(0)).after(1).put(runs, gone=True).after(5)
+    groups = record.put(scaled(1), waits).after(3).report().groups
+    assert [
+        (each.created, each.ended, each.gpu_hours, each.wait_seconds.max, each.stage) for each in groups
+    ] == [
+        (record.time(1), record.time(4), 6, 0, "ended"),
+        (record.time(9), None, 0, 3 * 3600, "scheduling"),
+    ]
+
+
+def test_a_service_that_runs_in_part_is_not_before_its_start(sqlite_store):
+    serve = made("StatefulSet", "serve", replicas=2, template=TEMPLATE)
+    record = Record(sqlite_store, _node(), serve, _pod("a", serve, "Pending"), _pod("b", serve, None)).after(
+        1
+    )
+    report = record.put(_pod("a", serve)).after(9).report()
+    assert (report.gpu_hours.allocated, report.gpu_hours.allocated_before_start) == (20, 2)
+    assert report.total.not_started == 1
+
+
+def _ended(at, **state):
+    return [{"name": "main", "state": {"terminated": {"exitCode": 0, "finishedAt": at, **state}}}]
+
+
+def test_a_pod_that_the_log_sees_late_has_its_own_times(sqlite_store):
+    job = batch_job(template=TEMPLATE, completions=5)
+    record = Record(sqlite_store, _node(), job, _pod("a", job, None)).after(9)
+    scheduled = {"type": "PodScheduled", "status": "True", "lastTransitionTime": record.time(1)}
+    status = {
+        "startTime": record.time(2),
+        "conditions": [scheduled],
+        "containerStatuses": _ended(record.time(4)),
+    }
+    (row,) = record.put(_pod("a", job, "Succeeded", **status)).report().groups
+    assert (row.gpu_hours, row.wait_hours.scheduling, row.wait_hours.startup) == (6, 1, 1)
+
+
+@pytest.mark.parametrize("time", [None, "soon", 7])
+def test_a_pod_without_a_readable_end_ends_when_the_log_sees_it(sqlite_store, time):
+    job = batch_job(template=TEMPLATE, completions=5)
+    record = Record(sqlite_store, _node(), job, _pod("a", job)).after(3)
+    record.put(_pod("a", job, "Succeeded", containerStatuses=_ended(time))).after(1)
+    assert record.report().gpu_hours.allocated == 6
+
+
+@pytest.mark.parametrize(
+    ("status", "has_started"),
+    [
+        ({"reason": "UnexpectedAdmissionError"}, False),
+        (
+            {"containerStatuses": [{"name": "main", "state": {"waiting": {"reason": "PodInitializing"}}}]},
+            False,
+        ),
+        ({"containerStatuses": _ended(CREATED, startedAt=CREATED)}, True),
+    ],
+)
+def test_a_failed_pod_has_run_only_if_a_main_container_began(sqlite_store, status, has_started):
+    job = batch_job(template=TEMPLATE)
+    record = Record(sqlite_store, _node(), job, _pod("a", job, "Failed", **status)).after(1)
+    (row,) = record.report().groups
+    assert (row.started is not None, row.stage) == (has_started, "scheduling")
