@@ -9,6 +9,8 @@ from math import log1p
 from textwrap import wrap
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.api.pages.templating import part
 from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
 from ganger.domain.kube.ages import duration_of_seconds
@@ -65,6 +67,8 @@ class Panel(NamedTuple):
 
 def plan_chart(plan: Plan, goal: Goal | None) -> str:
     """`plan` must have a run."""
+    # A run whose nodes came and went is no point on the line of those with a fixed number.
+    plan = replace(plan, runs=tuple(run for run in plan.runs if not run.nodes_as_recorded) or plan.runs)
     whole, plan = plan, plan.of_counted_jobs()
     fewest, most = plan.runs[0].nodes, plan.runs[-1].nodes
     left, right = (fewest, most) if fewest < most else (fewest - 1, most + 1)

@@ -129,7 +129,7 @@ def command(
     from ganger.replay.planning.executors import dask_cluster, processes
     from ganger.replay.planning.load import without_misfits
     from ganger.replay.planning.memory import within_free_memory
-    from ganger.replay.planning.node_pool import pool_like, what_nodes_counts
+    from ganger.replay.planning.node_pool import has_changed, nodes_at_most, pool_like, what_nodes_counts
     from ganger.replay.planning.plan import Planner, RunName
 
     settings = _with_source(settings, trace, context, kubeconfig, {"--since": since, "--until": until})
@@ -138,21 +138,25 @@ def command(
     click.get_current_context().with_resource(within_free_memory())
     asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, own = _load(settings, trace, since, until, partial(_with_nodes, node=node, nodes=nodes, goal=goal))
-    as_it_was = without_misfits(load)
-    load = as_it_was.sped_up(speedup)
-    pool = pool_like(load, like) if nodes or goal or like else tuple(range(len(load.nodes)))
+    load = (as_it_was := without_misfits(load)).sped_up(speedup)
+    pool = pool_like(load, like) if nodes or goal or like else nodes_at_most(load)
     # The run with the nodes and the policy of the store shows the error of the model.
     same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
     policies = asked if own is None or same is None else {same: own, **asked}
+    counts = [(each, False) for each in nodes] or [(len(pool), has_changed(load, pool) and goal is None)]
     loads, baseline, series = _compared(
-        load, queues, list(asked), same, nodes[0] if nodes and not same else len(pool)
+        load,
+        queues,
+        list(asked),
+        same,
+        counts[0] if nodes and not same else (len(pool), has_changed(load, pool)),
     )
     goal = goal and goal._replace(in_each_group=by is not None)
     with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
         planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue", goal=goal)
         is_complete = False
         with suppress(KeyboardInterrupt):
-            planner.run([baseline, *(RunName(*each, n) for each in series for n in nodes or (len(pool),))])
+            planner.run([baseline, *(RunName(*each, *count) for each in series for count in counts)])
             if goal is not None:
                 planner.search(series, _unchanged(as_it_was, own, has_own_nodes=node is None))
             is_complete = True
@@ -209,12 +213,13 @@ def _refuse_together(one: dict[str, object], others: dict[str, object]) -> None:
 
 
 def _compared(
-    load: "Load", queues: tuple[str, ...], policies: list[str], same: str | None, nodes: int
+    load: "Load", queues: tuple[str, ...], policies: list[str], same: str | None, nodes: tuple[int, bool]
 ) -> "tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]":
     """The load with each set of queues, the baseline, and the pairs of policy and queues that were asked for.
 
     The baseline has the store's policy, called `same`, and its queues. Without a store it has the first
-    policy, and the load's own queues if it has any, else the first set.
+    policy, and the load's own queues if it has any, else the first set. `nodes` are its number of nodes,
+    and whether they are as recorded.
     """
     from ganger.replay.planning.plan import RunName
     from ganger.replay.planning.queues.sets import own_queues, queue_sets
@@ -222,7 +227,7 @@ def _compared(
     own = own_queues(load)
     loads = queue_sets(load, queues or (own or "none",), note)
     series = [(policy, name) for policy in policies for name in loads]
-    baseline = RunName(same or policies[0], own, nodes) if same or own else RunName(*series[0], nodes)
+    baseline = RunName(same or policies[0], own, *nodes) if same or own else RunName(*series[0], *nodes)
     if baseline.queues not in loads:
         loads = queue_sets(load, (own or "none",), note) | loads
     return loads, baseline, series

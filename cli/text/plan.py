@@ -6,7 +6,7 @@ from math import inf
 from typing import Final
 
 from ganger.cli.console import align
-from ganger.cli.text.plan_changes import change_lines, queues_of
+from ganger.cli.text.plan_changes import change_lines, nodes_of, queues_of
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
@@ -99,7 +99,7 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
     longest = goal.seconds if goal is not None and goal.figure == "max" else inf
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
     for run in found[-1:]:
-        pods, where = run.pod_waits, f"Under {run.policy} with {so_many(run.nodes, 'node')}"
+        pods, where = run.pod_waits, f"Under {run.policy} with {nodes_of(run, 'node')}"
         where += f" and {queues_of(run.queues)}" if run.queues else ""
         if pods.stranded:
             jobs = so_many(pods.stranded, "job")
@@ -124,13 +124,13 @@ def _table(plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None,
     }
     rows: list[dict[str, object]] = []
     if was is not None:
-        own = {} if same is None else {"QUEUES": same.queues or "none", "NODES": same.nodes}
+        own = {} if same is None else {"QUEUES": same.queues or "none", "NODES": nodes_of(same)}
         rows += _rows(was, {"POLICY": "as it was", **own}, by)
     for run in runs:
         cells = {
             "POLICY": run.policy,
             "QUEUES": run.queues or "none",
-            "NODES": run.nodes,
+            "NODES": nodes_of(run),
             "GPU USE": "-" if run.gpu_use is None else f"{run.gpu_use:.0%}",
             "PREEMPTIONS": run.preemptions,
             "GOAL": None if goal is None else met if goal.is_met_by(run) else _missed(goal, run),
@@ -178,10 +178,10 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
         key=lambda run: (run.never_started, run.pod_waits.stranded, run.wait_seconds.gpu_weighted, run.nodes),
     )
     best, worst = ranked[0], ranked[-1]
-    said = f"Under {under(best)} with {so_many(best.nodes, 'node')}, {_outcome(best)}"
+    said = f"Under {under(best)} with {nodes_of(best, 'node')}, {_outcome(best)}"
     if (best.never_started, best.wait_seconds) == (worst.never_started, worst.wait_seconds):
         return f"{said}{', as in the other runs' if ranked[1:] else ''}."
-    return f"{said}; under {under(worst)} with {worst.nodes}, {_outcome(worst)}."
+    return f"{said}; under {under(worst)} with {nodes_of(worst)}, {_outcome(worst)}."
 
 
 def _enough(answer: Enough, most: int) -> str:

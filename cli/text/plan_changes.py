@@ -35,9 +35,15 @@ def queues_of(name: str | None) -> str:
     return "no queues" if name is None else "the recorded queues" if name == RECORDED else name
 
 
+def nodes_of(run: Run, noun: str | None = None) -> str:
+    """`3`, or `up to 3` if they came and went."""
+    count = str(run.nodes) if noun is None else so_many(run.nodes, noun)
+    return f"up to {count}" if run.nodes_as_recorded else count
+
+
 def _differences(run: Run, others: Sequence[Run]) -> list[str]:
     def words(one: Run) -> tuple[str, ...]:
-        return f"policy {one.policy}", queues_of(one.queues), so_many(one.nodes, "node")
+        return f"policy {one.policy}", queues_of(one.queues), nodes_of(one, "node")
 
     return [own for own, *theirs in zip(*map(words, (run, *others)), strict=True) if set(theirs) != {own}]
 

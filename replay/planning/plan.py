@@ -268,8 +268,9 @@ class Planner:
                 "a process was killed in a run, perhaps for its memory: try fewer --workers"
             ) from error
 
-    def _turn(self, name: RunName) -> tuple[int, int, int]:
-        return name.nodes, list(self._policies).index(name.policy), list(self._variants).index(name.queues)
+    def _turn(self, name: RunName) -> tuple[int, ...]:
+        policy, queues = list(self._policies).index(name.policy), list(self._variants).index(name.queues)
+        return name.nodes, not name.as_recorded, policy, queues
 
 
 def _run(

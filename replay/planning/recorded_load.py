@@ -20,6 +20,7 @@ from ganger.domain.state.stored_manifests import (
     SYSTEM,
 )
 from ganger.queries.observed_preemptions import PREEMPTION_REASONS
+from ganger.queries.report.pod_life import Seen
 from ganger.queries.report.tracker import JobTracker
 from ganger.queries.times.moments import Moment
 from ganger.replay.planning.load import Job, Load, Templates
@@ -81,9 +82,11 @@ class LoadReading:
         match payload:
             case ev.PodAdded() if not state.pods[payload.key].terminal:
                 self._add(state.pods[payload.key], msgspec.json.decode(payload.object), event.at)
-            case ev.PodUpdated(key=key) | ev.PodDeleted(key=key):
-                self._follow(key, event.at, payload.object if isinstance(payload, ev.PodUpdated) else None)
-            case ev.PodBound(pod=key) | ev.PodPlaced(pod=key):
+            case ev.PodUpdated(key=key, times=times):  # it may have ended while nothing was recorded
+                self._follow(key, Seen(event.at).when(times.finished if times else None), payload.object)
+            case (
+                ev.PodDeleted(key=key) | ev.PodBound(pod=key) | ev.PodPlaced(pod=key) | ev.PodEvicted(pod=key)
+            ):
                 self._follow(key, event.at)
             case ev.Added() | ev.Updated() if (kind := ev.kind_of(payload)).endswith("PodGroup"):
                 for leaf in state.leaves_of(kind, payload.key):
@@ -92,8 +95,6 @@ class LoadReading:
                         self._follow(key, event.at)
             case ev.NodeAdded(key=key) | ev.NodeUpdated(key=key) | ev.NodeDeleted(key=key):
                 self._nodes.note(key)
-            case ev.PodEvicted(pod=key):
-                self._follow(key, event.at)
             case _:
                 pass
 
@@ -134,7 +135,8 @@ class LoadReading:
                 life.pod.node, life.daemon, None if life.leaves_us < LATEST else life.template
             )
         if pod is None or pod.terminal:
-            life.ended_us, life.has_succeeded = at, pod is not None and pod.phase == "Succeeded"
+            life.ended_us = max(at, life.bound_us or 0)
+            life.has_succeeded = pod is not None and pod.phase == "Succeeded"
             del self._lives[key]
             return
         if life.bound_us is None and isinstance(manifest, msgspec.Raw):  # such as a selector from a queue

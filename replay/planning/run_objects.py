@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from itertools import count
 from typing import Any, Final
 
 import msgspec
@@ -12,6 +11,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.replay.planning.load import Job, Pods, Template
+from ganger.replay.simulating.job_controller import uids
 
 _encode: Final = msgspec.json.Encoder().encode
 
@@ -20,7 +20,7 @@ class RunObjects:
     """`templates` can grow. Jobs in one gang share their groups, which stay until the last job has gone."""
 
     def __init__(self, templates: Sequence[Template]) -> None:
-        self._templates, self._uids = templates, count()
+        self._templates, self._uids = templates, uids()
         self._group_names: dict[str, str] = {}
         self._jobs_in: Counter[str] = Counter()
         """How many jobs in the State have each group, by its name."""
@@ -58,7 +58,7 @@ class RunObjects:
         if node is None and pods.started_us is not None and run_us is not None:
             run_us = max(run_us - (now - pods.started_us), 0)
         annotations = {} if run_us is None else {RUN_SECONDS: str(run_us // SECOND)}
-        manifest = _manifest(name, str(next(self._uids)), template, annotations)
+        manifest = _manifest(name, next(self._uids), template, annotations)
         if node is not None:
             manifest["status"] = {"phase": "Running", "startTime": rfc3339(pods.started_us or now)}
         return ev.PodAdded(key=f"{template.namespace}/{name}", group=group, node=node, object=_raw(manifest))

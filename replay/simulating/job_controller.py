@@ -4,8 +4,9 @@ An evicted Pod is made again, under its name, as soon as it has gone. It then ru
 """
 
 from abc import ABC, abstractmethod
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import count
 from typing import Generic, TypeVar
 
 from ganger.domain.jobs.life import Life, stage_of
@@ -28,6 +29,11 @@ class SimulatedJob:
         """A simulated Pod runs as soon as it has a node."""
         self.on_nodes += more_on_nodes
         self.life.move_to(stage_of(self.needs, self.on_nodes, self.on_nodes), at)
+
+
+def uids() -> Iterator[str]:
+    """They ascend. Among equal victims the uid decides, so random ones would change the result."""
+    return (f"00000000-0000-4000-8000-{number:012x}" for number in count())
 
 
 Job = TypeVar("Job", bound=SimulatedJob)

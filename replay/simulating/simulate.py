@@ -11,9 +11,10 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.queries.report.waits import percentile
-from ganger.replay.simulating.job_controller import JobController, SimulatedJob
+from ganger.replay.simulating.job_controller import JobController, SimulatedJob, uids
 from ganger.replay.simulating.trace_jobs import Job, priority_class
 from ganger.replay.simulating.traces import Trace
+from ganger.worker.batch import Batch
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
@@ -96,7 +97,7 @@ def simulate(
 class _Simulation(JobController[SimulatedJob]):
     def __init__(self, cluster: Cluster, clock: VirtualClock) -> None:
         super().__init__(Worker(cluster), clock)
-        self._cluster = cluster
+        self._cluster, self._uids = cluster, uids()
         self._manifests: dict[str, dict[str, Any]] = {}
         """Of the Pods that have not ended, by key."""
         self._gangs: dict[str, Life] = {}
@@ -122,7 +123,14 @@ class _Simulation(JobController[SimulatedJob]):
         for pod in (each for each in manifests if each["kind"] == "Pod"):
             key = f"{job.namespace}/{pod['metadata']['name']}"
             self._job_of[key], self._manifests[key] = simulated, pod
-        self._cluster.apply(manifests, actor=ACTOR)
+        self._create(manifests)
+
+    def _create(self, manifests: list[dict[str, Any]]) -> None:
+        cluster = self._cluster
+        batch = Batch(cluster.state, cluster.manifest_at, now=self._clock.now(), new_uid=self._uids.__next__)
+        for manifest in manifests:
+            batch.apply(manifest, namespace=None)
+        cluster.append(batch.payloads, actor=ACTOR)
 
     def summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
         end = max(self._cluster.state.at, START)
@@ -155,7 +163,7 @@ class _Simulation(JobController[SimulatedJob]):
                 self._first_rejection.setdefault(event.payload.entity, event.position)
 
     def _make_again(self, keys: list[str]) -> None:
-        self._cluster.apply([self._manifests[key] for key in keys], actor=ACTOR)
+        self._create([self._manifests[key] for key in keys])
 
     def _pod_bound(self, job: SimulatedJob, key: str) -> None:
         self._bound += 1

@@ -6,12 +6,13 @@ import signal
 import socket
 import subprocess
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from xml.etree import ElementTree
 
 import pytest
 
 from ganger.replay.planning import plan as planning
+from ganger.store.engine import open_store
 from ganger.testing.manifests import node, pod
 from real_cluster.cluster import real_cluster
 from real_cluster.short_jobs import NODES, record_short_jobs
@@ -19,6 +20,9 @@ from reference.gpu_policy import made_up_trace
 from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_programs, wait_until
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
+from support.objects.gpu_cluster import nodes
+from tests.replay.planning.test_as_it_happened import two_jobs
+from tests.replay.planning.test_runs import Story
 
 pytestmark = pytest.mark.processes
 
@@ -33,6 +37,21 @@ def test_a_run_that_starts_a_job_which_never_started_is_not_exact(ganger, folder
     (folder / "objects.json").write_text(json.dumps({"kind": "List", "items": [node("n"), pod("p")]}))
     ganger("log", "import", "objects.json")
     assert "p95 by +0s, never started by -1." in ganger.out("plan", "--workers", "1")
+
+
+def test_nodes_are_as_recorded_unless_a_number_is_asked_for(ganger, folder):
+    first, second = nodes(2)
+    with closing(open_store(str(folder / "ganger.db"), create=True, durable=False)) as store:
+        Story(store, first, *two_jobs()).then(40, second).then(500)
+    words = ("plan", "--workers", "1", "--policy", "kube-scheduler")
+    runs = json.loads(ganger.out(*words, "-o", "json"))["runs"]
+    assert [(run["nodes"], run["nodesAsRecorded"], run["waitSeconds"]["max"]) for run in runs] == [
+        (2, True, 40)
+    ]
+    lines = ganger.out(*words, "--goal", "max=10s", "--chart", "waits.svg").splitlines()
+    assert lines[2].split()[:4] == ["kube-scheduler", "up", "to", "2"]
+    assert any("2 nodes are enough and 1 is not" in line for line in lines)
+    assert lines[-1].endswith("so many nodes are in service for the whole run.")
 
 
 def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, trace):

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 import msgspec
 
 from ganger.domain.kube.readable_amounts import readable
-from ganger.domain.kube.times import SECOND
 from ganger.domain.quota.bids import bid_of
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
@@ -15,6 +14,11 @@ from ganger.domain.quota.tree import QuotaTree
 from ganger.replay.planning.load import Load
 from ganger.replay.planning.queues.jobs import QueuedJobs
 from ganger.replay.planning.queues.objects import objects_over_time, route
+
+_PODS_READY = (
+    "Kueue's waitForPodsReady (a job whose Pods wait for nodes keeps its quota, also after 30 minutes)"
+)
+"""It is on by default, and no object shows its settings. Source: Kueue 0.19, apis/config/v1beta2."""
 
 _STOPS = {
     "missing": "{kind} {name} does not exist",
@@ -29,16 +33,10 @@ def not_modelled(load: Load) -> list[str]:
     if not load.queues:
         return []
     found = [each for _, objects in objects_over_time(load) for each in _left_open(objects)]
-    for job in load.jobs:
-        if job.workload is not None:
-            if any(each.min_count not in (None, each.count) for each in job.workload.pod_sets):
-                found.append("partial admission (a job waits for all its quota)")
-            ends = [
-                each.after_us + each.run_us for each in (*job.pods, *job.later) if each.run_us is not None
-            ]
-            if ends and max(ends) - min(ends) > 60 * SECOND:
-                found.append("Pods that end before their job (they keep their quota)")
-    return list(dict.fromkeys(found))
+    sets = (each for job in load.jobs if job.workload is not None for each in job.workload.pod_sets)
+    if any(each.min_count not in (None, each.count) for each in sets):
+        found.append("partial admission (a job waits for all its quota)")
+    return [*dict.fromkeys(found), _PODS_READY]
 
 
 def _left_open(objects: QuotaObjects) -> Iterator[str]:

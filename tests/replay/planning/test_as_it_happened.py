@@ -1,17 +1,20 @@
 """A run replays what happened: nodes come and go, and users delete jobs that wait."""
 
 import pytest
+from msgspec import Raw
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodTimes, PodUpdated
 from ganger.replay.planning.load import without_misfits
 from ganger.replay.planning.node_pool import nodes_at_most, pool_like, what_nodes_counts
 from ganger.replay.planning.withdrawals import Withdrawn
 from ganger.testing.manifests import node, pod, priority_class
+from ganger.worker.clocks import START
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.objects.job_objects import batch_job, owned
-from tests.replay.planning.test_runs import Story, run
+from tests.replay.planning.test_runs import Story, run, run_times
 
 LEAVING = {"taints": [{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}]}
 
@@ -96,6 +99,15 @@ def test_a_job_that_was_deleted_while_it_waited_is_deleted_then(sqlite_store, po
     assert ran.withdrawn == Withdrawn(jobs=1, max=20)
     assert run(load, policy, count=2).withdrawn == Withdrawn()
     assert run(load.sped_up(10), policy).withdrawn == Withdrawn(jobs=1, max=20)
+
+
+def test_a_pod_that_ended_in_a_gap_of_the_record_ran_until_it_finished(sqlite_store):
+    story = Story(sqlite_store, *nodes(1), *job("a", 8)).then(1000)
+    times, status = PodTimes(finished=START + 30 * SECOND), Raw(b'{"phase":"Succeeded"}')
+    story.cluster.append(
+        [PodUpdated(key="default/a", node="n0", status=status, times=times)], actor="kubelet"
+    )
+    assert run_times(story.load()) == {"a": [30]}
 
 
 def test_the_successor_of_a_preempted_pod_is_no_further_pod(sqlite_store):

@@ -213,8 +213,9 @@ def test_what_is_not_modelled_and_who_is_never_admitted():
     jobs = [job("a", 8), job("a", 8, pods=2), job("b", 1), job("c", 1), job("late", 1), job("a", 1)]
     load = load_of([*queues, change("LocalQueue", "main", clusterQueue="a")], jobs)
     load = replace(load, jobs=(*load.jobs[:-1], replace(load.jobs[-1], workload=Workload("main"))))
-    assert not_modelled(load) == ["admission checks (they pass at once)"]
-    assert not_modelled(load_of([queue("a", 8)], jobs)) == []
+    (always,) = not_modelled(load_of([queue("a", 8)], jobs))
+    assert "waitForPodsReady" in always
+    assert not_modelled(load) == ["admission checks (they pass at once)", always]
     assert never_admitted(load) == {
         1: "ClusterQueue a can give a job at most 10 nvidia.com/gpu of flavor any",
         2: "ClusterQueue b has stopPolicy Hold",
