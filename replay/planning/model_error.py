@@ -7,9 +7,11 @@ The run is *far* in any of three cases, each for the figure of the goal:
 3. One wait is more than twice the other, and they differ by more than half the goal's limit. Against real
    control planes, means were off by up to 28% and a p95 by a factor of 1.7 (docs/performance.md). So a
    factor of 2 is more than the usual error, and a difference that is small beside the limit decides little.
+
+In cases 2 and 3, a difference of a few seconds is not far: a run does not resolve it.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.ages import duration_of_seconds
@@ -17,11 +19,10 @@ from ganger.domain.kube.wording import so_many
 from ganger.replay.planning.goal import Goal
 from ganger.replay.planning.job_sets import SetWaits, set_waits, waited_in_vain
 from ganger.replay.planning.load import Load
-from ganger.replay.planning.waits import GroupWaits
 
 _FACTOR: Final = 2
-_NOISE_S: Final = 5
-"""Timestamps have whole seconds, and controllers take a few."""
+_NOISE_S: Final = 15
+"""A Pod's backoff in kube-scheduler lasts up to 10 seconds, and controllers take a few more."""
 
 
 class Replayed(NamedTuple):
@@ -52,17 +53,29 @@ def why_far(goal: Goal, one: Replayed) -> str | None:
     """How the run differs, as a clause; None if it is not far from the record."""
     if never := one.ran.never_started:
         return f"it never starts {so_many(never, 'job')} that did start"
-    rows: list[tuple[str, SetWaits | GroupWaits, SetWaits | GroupWaits]] = [("", *one)]
-    if goal.in_each_group:
-        pairs = zip(one.real.groups, one.ran.groups, strict=True)
-        rows += ((f" in {real.name}", real, ran) for real, ran in pairs)
-    for where, *both in rows:
-        real, ran = (goal.figure_of(each.wait_seconds) for each in both)
-        differs = max(real, ran) > _FACTOR * min(real, ran) and abs(real - ran) > max(
-            goal.seconds / 2, _NOISE_S
-        )
-        if differs or ran <= goal.seconds < real:
-            waits = f"the {goal.figure} wait{where} is {duration_of_seconds(ran)}"
-            missed = ", which misses the goal" if ran <= goal.seconds < real else ""
-            return f"{waits} in the run, but it was {duration_of_seconds(real)}{missed}"
+    for where, real, ran in _figures(goal, one):
+        is_off = max(real, ran) > _FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
+        if abs(real - ran) > _NOISE_S and (is_off or ran <= goal.seconds < real):
+            return _difference(goal, where, real, ran)
     return None
+
+
+def near_miss(goal: Goal, one: Replayed) -> str | None:
+    """As `why_far`, if the run meets the goal and the record missed it, but they are too close to be far."""
+    for where, real, ran in _figures(goal, one):
+        if ran <= goal.seconds < real <= ran + _NOISE_S:
+            return _difference(goal, where, real, ran)
+    return None
+
+
+def _figures(goal: Goal, one: Replayed) -> Iterator[tuple[str, float, float]]:
+    """For each row that must meet the goal: words for the row, its real figure, and that of the run."""
+    yield "", goal.figure_of(one.real.wait_seconds), goal.figure_of(one.ran.wait_seconds)
+    for real, ran in zip(one.real.groups, one.ran.groups, strict=True) if goal.in_each_group else ():
+        yield f" in {real.name}", goal.figure_of(real.wait_seconds), goal.figure_of(ran.wait_seconds)
+
+
+def _difference(goal: Goal, where: str, real: float, ran: float) -> str:
+    missed = ", which misses the goal" if ran <= goal.seconds < real else ""
+    wait = f"the {goal.figure} wait{where} is {duration_of_seconds(ran)}"
+    return f"{wait} in the run, but it was {duration_of_seconds(real)}{missed}"

@@ -23,11 +23,10 @@ from ganger.replay.planning.node_pool import has_changed, nodes_of
 from ganger.replay.planning.pod_waits import OwedNodes
 from ganger.replay.planning.queues.limits import not_modelled
 from ganger.replay.planning.run import Run, run_load
-from ganger.replay.planning.verdict import Enough, doubts_of, notes_of
+from ganger.replay.planning.verdict import Enough, doubts_of, notes_of, notes_on_record
 from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
 
 _ALWAYS_LEFT_OUT: Final = ("people who submit less when the cluster is full", "autoscalers", "failures")
-_UNCHECKED: Final = "The real nodes are not known, so no run was checked against the recorded waits."
 
 
 class RunName(NamedTuple):
@@ -171,19 +170,19 @@ class Planner:
         # 2. Whether some of the nodes are needed only because of jobs without GPUs.
         alone = self._for_gpu_jobs_alone(goal, for_all)
         # 3. Whether the runs can know.
-        compared = () if unchanged is None else self._replayed(unchanged)
-        unchecked = [_UNCHECKED] if unchanged is None and self._load.is_recorded else []
+        compared = None if unchanged is None else self._replayed(unchanged)
+        on_record = list(notes_on_record(goal, compared)) if self._load.is_recorded else []
         for each in series:
             policy, queues = each
             variant, found = variants[queues], for_counted[each] if for_all[each] is None else for_all[each]
             assert variant.sets is not None
-            runs, doubts = variant.runs(policy), doubts_of(goal, variant.load, variant.sets, compared)
+            runs, doubts = variant.runs(policy), doubts_of(goal, variant.load, variant.sets, compared or ())
             last = runs[max(runs) if found is None else found]
             notes = notes_of(goal, variant.sets, last, for_counted=for_counted[each], alone=alone.get(each))
             nodes = None if doubts else for_all[each]
             estimate = found if nodes is None else None
             self._enough.append(
-                Enough(policy, nodes, queues, estimate, alone.get(each), doubts, (*notes, *unchecked))
+                Enough(policy, nodes, queues, estimate, alone.get(each), doubts, (*notes, *on_record))
             )
 
     def plan(self, *, complete: bool = True) -> Plan:

@@ -1,6 +1,6 @@
 """The answer to a goal: a number of nodes only if the runs can know it, and else the reasons why not."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal
 
 import msgspec
@@ -10,7 +10,7 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.replay.planning.goal import Goal
 from ganger.replay.planning.job_sets import GoalRun, JobSets, SetWaits
 from ganger.replay.planning.load import Load
-from ganger.replay.planning.model_error import Replayed, why_far
+from ganger.replay.planning.model_error import Replayed, near_miss, why_far
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -61,6 +61,14 @@ def doubts_of(goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replaye
             Doubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
         )
     return tuple(doubts)
+
+
+def notes_on_record(goal: Goal, unchanged: Sequence[Replayed] | None) -> Iterator[str]:
+    """For a load with recorded waits. `unchanged` is None if no run could be compared with them."""
+    if unchanged is None:
+        yield "The real nodes are not known, so no run was checked against the recorded waits."
+    elif near := next(filter(None, (near_miss(goal, each) for each in unchanged)), None):
+        yield f"Runs are not exact to a few seconds. With the unchanged cluster, {near}."
 
 
 def notes_of(

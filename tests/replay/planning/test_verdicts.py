@@ -58,7 +58,8 @@ def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
         pytest.param(20, 0, 60, False, id="small beside the limit"),
         pytest.param(40, 0, 60, True, id="large beside the limit"),
         pytest.param(0, 3, 0, False, id="a few seconds"),
-        pytest.param(61, 59, 60, True, id="only the run meets the goal"),
+        pytest.param(3660, 3540, 3600, True, id="only the run meets the goal"),
+        pytest.param(61, 59, 60, False, id="only the run meets it, by a few seconds"),
         pytest.param(59, 61, 60, False, id="only the record meets the goal"),
         pytest.param(0, None, 60, True, id="never starts in the run"),
         pytest.param(None, 0, 60, True, id="still waits, but starts at once in the run"),
@@ -104,3 +105,9 @@ def test_the_record_is_compared_with_a_run_whose_nodes_come_when_they_came(sqlit
     load = story.then(600, nodes(2)[1]).then(2000).load()
     found = answer(load, Goal("p95", 60), like="n0")
     assert (found.nodes, found.doubts) == (2, ())
+
+
+def test_a_record_that_missed_the_goal_by_a_few_seconds_is_named():
+    found = answer(load_of([TraceJob(model="H100", wait_s=8)]), Goal("max", 5))
+    assert found.nodes == 1
+    assert "0s in the run, but it was 8s, which misses the goal" in found.notes[0]
