@@ -54,6 +54,15 @@ class TemplateGpus(NamedTuple):
         fraction = fraction_in((template.get("metadata") or {}).get("annotations"))
         return self.counts.of_spec(namespace, spec, fraction)
 
+    def lacks_claim(self, holder: Mapping[str, Any], template: Mapping[str, Any] | None) -> bool:
+        """Whether a `template` that `of` has read names a claim, or a claim's template, that is not there."""
+        namespace, devices = holder["metadata"].get("namespace") or "", self.state.devices
+        return any(
+            f"{namespace}/{each.get('resourceClaimName')}" not in devices.claims
+            and f"{namespace}/{each.get('resourceClaimTemplateName')}" not in devices.templates
+            for each in ((template or {}).get("spec") or {}).get("resourceClaims") or ()
+        )
+
 
 class Part(msgspec.Struct, array_like=True, gc=False):
     """A group, or an object that wants so many `pods` with so many `gpus` in all, and `needs` some to start.
@@ -61,7 +70,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     It `holds` its job while it is suspended or not admitted; `admitted` is when that last ended, 0 if never.
     It `is_top` if it is the job itself. The creation of one that `is_standing` does not begin a wait: it is a
     service that is older than the log, or is scaled to zero. `ran` is a time at which it had started.
-    `asks` and `labels` are those of its templates.
+    `asks` and `labels` are those of its templates. Its `gpus` can be too few if it `lacks_claim`, or if it
+    `is_composed`: then its controller makes the templates, and the parts below it have them.
     """
 
     maker: Maker
@@ -83,6 +93,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     local_queue: str = ""
     preemptions: int = 0
     digest: int = 0
+    lacks_claim: bool = False
+    is_composed: bool = False
 
     def hold(self, holds: bool, seen: Seen, own: int | None = None) -> None:
         """Note whether it holds its job now. `own` is when its object says that it was admitted."""
@@ -116,6 +128,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
             facts = reader.facts({**manifest, "status": {}})  # what it wanted
         roles = reader.reserved(manifest, facts) if self.holds else facts.roles
         self._ask((role.number, gpus.of(manifest, role.template)) for role in roles)
+        self.lacks_claim = any(gpus.lacks_claim(manifest, role.template) for role in roles)
+        self.is_composed = any(role.template is None for role in roles)
         self.labels = _labels_of(roles[0].template) if roles else {}
         had_pods, self.pods = self.pods, sum(role.number for role in facts.roles)
         self.needs = facts.minimum or 0
@@ -149,6 +163,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         self.queue = status.admission.cluster_queue or self.queue
         self.ended = None if finished is None else self.ended or seen.when(finished)
         self.hold(admitted is None or evicted is not None, seen, admitted)
+        if finished is not None and any(each.reason == "Succeeded" for each in status.conditions):
+            self.ran = self.admitted
         told = sum(each.count for each in status.scheduling_stats.evictions if each.reason == "Preempted")
         news = min(max(told, status.since("Preempted") is not None), _MOST) - self.preemptions
         self.preemptions += max(news, 0)
@@ -172,6 +188,7 @@ class _Spec(_Read, frozen=True):
 class _Condition(_Read, frozen=True):
     type: str = ""
     status: str = ""
+    reason: str = ""
     last_transition_time: str | None = None
 
 

@@ -14,6 +14,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.owners import Maker
+from ganger.live.reporters.kubelet import containers_in
 from ganger.queries.report.rows import Period
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
@@ -42,7 +43,8 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
 
     `released` is None for a Pod that had ended when it was first seen, until its job finds a time. It
     `is_exact` if it is the Pod's `finishedAt`. `preempted` is when it became a victim. It `is_leaving` if it
-    failed or is being deleted, and `may_not_have_run` if it failed before the log saw it run.
+    failed or is being deleted, and `may_not_have_run` if it failed before the log saw it run. It
+    `is_failing` while a main container is down after a failure, and `cannot_start` if none has ever begun.
     """
 
     maker: Maker
@@ -61,11 +63,13 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     released: int | None = None
     is_exact: bool = False
     before: tuple[Period, ...] = ()
+    is_failing: bool = False
+    cannot_start: bool = False
 
     @property
     def runs(self) -> bool:
         """Or has succeeded."""
-        return self.started is not None and self.stage <= SUCCEEDED
+        return self.started is not None and self.stage <= SUCCEEDED and not self.is_failing
 
     @property
     def is_undated(self) -> bool:
@@ -89,7 +93,7 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     def _read_start(self, pod: Pod, seen: Seen, scheduled: int | None) -> None:
         """A `startTime` tells when the kubelet took the Pod. It dates the start if the log missed that."""
         phase, own = pod.phase, pod.started_us
-        if phase == "Failed" and self.may_not_have_run:
+        if (phase == "Failed" and self.may_not_have_run) or (phase == "Running" and self.cannot_start):
             return
         self.may_not_have_run = phase == "Failed"
         has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
@@ -101,12 +105,21 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
         elif has_run:
             self.started = seen.at if phase == "Running" else max(self.bound, own or 0)
 
-    def read_failure(self, status: Mapping[str, Any]) -> None:
-        """A Pod has not run if its kubelet rejected it, or if none of its main containers has begun."""
-        containers = status.get("containerStatuses") or ()
-        states = ((each.get(field) or {}) for each in containers for field in ("state", "lastState"))
-        has_begun = any((each or {}).get("startedAt") for state in states for each in state.values())
-        if self.may_not_have_run and (containers or status.get("reason")) and not has_begun:
+    def read_trouble(self, status: Mapping[str, Any], *, has_job_started: bool) -> None:
+        """A Pod has not run if its kubelet rejected it, or if none of its main containers has begun.
+
+        A Pod whose containers the runtime cannot start has the phase Running while the kubelet tries again.
+        `status` is empty once the trouble is over.
+        """
+        main = [each for each in containers_in(status) if not each.is_init]
+        ends = (end for each in main for end in (each.failure, each.before) if end is not None)
+        has_begun = any(each.is_running or (each.has_ended and not each.failure) for each in main)
+        has_begun = has_begun or any(end.began for end in ends)
+        self.is_failing = any(
+            not each.works(each.failure.ended) if each.failure else each.waits for each in main
+        )
+        self.cannot_start = self.is_failing and not (has_begun or has_job_started)
+        if self.cannot_start or (self.may_not_have_run and (main or status.get("reason")) and not has_begun):
             self.started = None
 
     def charge(self, gpus: PodGpus, at: int) -> None:

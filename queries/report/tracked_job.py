@@ -144,7 +144,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
                 is_suspended = is_suspended or part.holds
                 wanted, gpus = wanted + part.pods, gpus + part.gpus
         if top is not None and top.pods:
-            wanted, needs, gpus = top.pods, top.needs, top.gpus
+            wanted, needs = top.pods, top.needs
+            gpus = max(part.gpus for part in self.parts.values()) if top.is_composed else top.gpus
         is_gang = groups and (not wanted or (groups == 1 and 1 < gang < wanted))
         is_paused = is_inactive or (is_suspended and not self.local_queue)
         needs = needs or (gang if is_gang else wanted)
@@ -185,7 +186,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         elif self.is_deleted or not self.parts or (life.bound is not None and not told.is_held):
             ended = life.ended or self.changed
         else:
-            ended = None
+            ended = self._end_of_groups()
         if ended is not None:
             life.move_to(Stage.ENDED, ended)
             life.ended = ended
@@ -193,6 +194,12 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         stage = stage_of(self._needed(told), counts.on_nodes, counts.running, is_held=told.is_held)
         reached = Stage.SCHEDULING + (life.bound is not None) + (life.started is not None)
         life.move_to(min(stage, Stage(reached)), self.changed)  # `_note_start` has the times of first steps
+
+    def _end_of_groups(self) -> int | None:
+        """Where the object of a job was not read, its Workloads can tell that it has ended."""
+        if not all(part.is_group and part.ended is not None for part in self.parts.values()):
+            return None
+        return max(part.ended or 0 for part in self.parts.values())
 
     def _note_demand(self, told: _Told, *, had_nodes: bool) -> None:
         """If the log saw it late, it has wanted all its GPUs from its creation until it had nodes.
@@ -230,8 +237,14 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
 
     def note_run(self) -> None:
         """Its object can say that it has run, although the log lacks enough of its Pods."""
-        ran = [part.ran for part in self.parts.values() if part.is_top and part.ran is not None]
-        if ran and self.life.started is None:
+        if self.life.started is not None:
+            return
+        tops = [part for part in self.parts.values() if part.is_top]
+        if ran := [
+            part.ran
+            for part in tops or self.parts.values()
+            if part.ran is not None and (tops or part.is_group)
+        ]:
             life, seen = self.life, _nth(1, (pod.started for pod in self.pods.values()))
             at, ended = max(life.created, self.was_queued * (life.admitted or 0), seen or ran[0]), life.ended
             life.move_to(Stage.RUNNING, at)

@@ -35,6 +35,8 @@ class TrackedParts:
     def __init__(self, state: State, filing: Filing, nodes: TrackedNodes, pods: TrackedPods) -> None:
         self._state, self._filing, self._nodes, self._pods = state, filing, nodes, pods
         self._gpus = TemplateGpus(state, nodes.counts)
+        parts = (each for job in filing.jobs for each in job.parts.items())
+        self._lacking_claims = {subject for subject, part in parts if part.lacks_claim}
 
     # Groups
 
@@ -159,8 +161,25 @@ class TrackedParts:
 
     def _read_object(self, part: Part, kind: str, manifest: Mapping[str, Any]) -> bool:
         with suppress(*UNREADABLE):  # `why` says what is wrong with it; its Pods still count
-            return part.read_job(self._gpus, READER_OF[kind], manifest, self._pods.seen)
+            is_scaled_to_zero = part.read_job(self._gpus, READER_OF[kind], manifest, self._pods.seen)
+            if part.lacks_claim:
+                metadata = manifest["metadata"]
+                self._lacking_claims.add(f"{kind}/{metadata.get('namespace')}/{metadata.get('name')}")
+            return is_scaled_to_zero
         return False
+
+    def claim_added(self, key: str) -> None:
+        """A job can be applied before its claim, or before the template of its claims."""
+        namespace = key.partition("/")[0]
+        for subject in sorted(each for each in self._lacking_claims if each.split("/")[1] == namespace):
+            self._lacking_claims.remove(subject)
+            kind, _, own = subject.partition("/")
+            if (job := self._filing.job_of.get(subject)) is not None and job.parts[subject].lacks_claim:
+                self._object_changed(
+                    job, job.parts[subject], kind, self._state.read_objects[kind][own].manifest
+                )
+                for pod in job.pods:
+                    self._pods.recount(pod.partition("/")[2])
 
     def _note_template(self, job: TrackedJob, part: Part, manifest: Mapping[str, Any]) -> None:
         """Until a job has Pods, its templates stand for them. The labels of its top override theirs."""

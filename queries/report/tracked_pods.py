@@ -136,13 +136,19 @@ class TrackedPods:
             if life.stage > ON_NODE and life.node:  # its end was seen first
                 job.accounts.add_victim(life)
 
-    def in_trouble(self, key: str, found: ReadObject) -> None:
-        """`found` is the PodStatus of the Pod `key`."""
-        job = self._filing.job_of.get(subject := f"Pod/{key}")
-        if job is not None and (life := job.pods[subject]).may_not_have_run:
-            job.counts.add(life, -1)
-            life.read_failure(found.manifest["status"])
-            job.counts.add(life, 1)
+    def in_trouble(self, key: str, found: ReadObject | None) -> None:
+        """`found` is the PodStatus of the Pod `key`; None if its trouble is over."""
+        if (job := self._filing.job_of.get(subject := f"Pod/{key}")) is None:
+            return
+        life, status = job.pods[subject], {} if found is None else found.manifest["status"]
+        ran, could_not_start = life.runs, life.cannot_start
+        job.counts.add(life, -1)
+        life.read_trouble(status, has_job_started=job.life.started is not None)
+        job.counts.add(life, 1)
+        if could_not_start and not life.cannot_start and life.stage == ON_NODE:
+            self.changed(key)
+        elif ran != life.runs:
+            self._filing.touch(job, 0)
 
     def recount(self, key: str) -> None:
         """The node of this Pod has changed, or one of its claims has."""

@@ -172,6 +172,7 @@ class JobTracker:
             (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._node_seen,
             (ev.ResourceSliceAdded, ev.ResourceSliceUpdated, ev.ResourceSliceDeleted): self._slice_seen,
             (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._claim_seen,
+            (ev.ResourceClaimTemplateAdded,): lambda added: parts.claim_added(added.key),
             (ev.SchedulerConfigured, ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted): (
                 lambda seen: self._count_nodes(sorted(self.state.node_records), seen)
             ),
@@ -179,7 +180,10 @@ class JobTracker:
         return {each: note for types, note in notes.items() for each in types}
 
     def _gone(self, kind: str, key: str) -> None:
-        self._filing.gone(f"{kind}/{key}", self._pods.seen.at)
+        if kind == POD_STATUS.name:
+            self._pods.in_trouble(key, None)
+        else:
+            self._filing.gone(f"{kind}/{key}", self._pods.seen.at)
 
     def _object_seen(self, seen: ev.ObjectObserved) -> None:
         if seen.kind == POD_STATUS.name:
@@ -212,6 +216,8 @@ class JobTracker:
 
     def _claim_seen(self, seen: ev.Added | ev.Updated) -> None:
         claim, namespace = self.state.devices.claims[seen.key], seen.key.partition("/")[0]
+        if isinstance(seen, ev.Added):
+            self._parts.claim_added(seen.key)
         for user in claim.reserved_for:
             self._pods.recount(f"{namespace}/{user.name}")
 

@@ -14,6 +14,7 @@ from ganger.domain.state.objects import Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
+from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_gpus import Counted, counts_in, of_pods, of_template
 from ganger.queries.why.checks.started import failing_containers, runs, runs_on_lost_node
@@ -35,9 +36,15 @@ def demand_of(case: Case) -> Demand:
 
 
 def _wanted(case: Case) -> Iterator[Counted]:
-    """With the missing Pods that it could start without."""
-    yield from of_pods(case, list(filter(is_active, case.job.pods)))
-    for each in creation_of(case.state, case.job._replace(needed=None)).pods:
+    """With the missing Pods that it could start without, and the later ones that a queue admits at once."""
+    job = case.job._replace(needed=None)
+    top = job.parts[0] if job.parts else None
+    if top and top.declared and top.manifest and top.facts and top.facts.suspended and not job.pods:
+        reserved = READER_OF[top.declared.name].reserved(top.manifest, top.facts)
+        if reserved != top.facts.roles:
+            job = job._replace(missing=tuple(reserved))
+    yield from of_pods(case, list(filter(is_active, job.pods)))
+    for each in creation_of(case.state, job).pods:
         yield of_template(case, each.role.number, {**(each.role.template or {}), "spec": each.spec})
 
 

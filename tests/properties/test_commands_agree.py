@@ -1,0 +1,119 @@
+"""All commands agree on each job's GPUs, stage and start.
+
+`support.comparing.accounts` has the rules by which they rightly differ.
+"""
+
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.gpus.cards import CARD, as_number
+from support.comparing.accounts import disagreements, jobs_of, metrics_of
+from support.objects.build import Manifest
+from support.objects.job_objects import owned
+from support.objects.mixed_gpus import WAYS, job_with, supply
+from support.objects.saved import saved_clusters
+from support.questions.creating import CREATED, thing
+from support.running.observed import FOREIGN, added, observed, read_changes
+from support.suite.rounds import rounds, sample
+
+SAVED = dict(saved_clusters())
+ALWAYS = [
+    name
+    for name in SAVED
+    if any(each in name for each in ("kubelet-rejects", "bad-command", "crashloop", "finished", "depends-on"))
+]
+
+
+@pytest.mark.parametrize("name", dict.fromkeys([*ALWAYS, *sample(SAVED, every=12)]))
+def test_saved_clusters(name: str, tmp_path: Path) -> None:
+    with observed(tmp_path, added(*SAVED[name]), listed=True) as cluster:
+        assert disagreements(cluster) == []
+
+
+@pytest.mark.parametrize(
+    "path", sample(sorted(FOREIGN.glob("*/*.jsonl*")), every=5), ids=lambda path: path.name
+)
+def test_records(path: Path, tmp_path: Path) -> None:
+    with observed(tmp_path, read_changes(path)) as cluster:
+        assert disagreements(cluster) == []
+
+
+def test_a_wait_for_a_queue_of_kai_is_in_a_queue(tmp_path: Path) -> None:
+    with observed(tmp_path, added(*SAVED["gangs/kai-dra-over-limit.json.gz"]), listed=True) as cluster:
+        assert [job.row.stage for job in jobs_of(cluster) if job.listed] == ["queued"]
+
+
+def test_a_container_that_begins_at_last_starts_its_job(tmp_path: Path) -> None:
+    job, pod = job_with("whole", "a", 1, "Running")
+    error = {"exitCode": 128, "reason": "StartError", "startedAt": "1970-01-01T00:00:00Z"}
+    states = [{"terminated": error}, {"running": {"startedAt": CREATED}}]
+    pods = [
+        pod | {"status": pod["status"] | {"containerStatuses": [{"name": "c", "state": each}]}}
+        for each in states
+    ]
+    changes = [*added(*supply("whole"), job, pods[0]), {"type": "MODIFIED", "object": pods[1]}]
+    for last, stage in ((-1, "starting"), (None, "running")):
+        with observed(tmp_path, changes[:last]) as cluster:
+            assert [(each.row.stage, bool(each.row.started)) for each in jobs_of(cluster)] == [
+                (stage, stage == "running")
+            ]
+            assert disagreements(cluster) == []
+
+
+# Generated clusters
+
+
+def _in_kueue(job: Manifest, *, is_admitted: bool) -> Manifest:
+    """Its Workload."""
+    spec = job["spec"]
+    job["metadata"]["labels"]["kueue.x-k8s.io/queue-name"] = "main"
+    pods = {"name": "main", "count": spec["parallelism"], "template": spec["template"]}
+    said = {"status": str(is_admitted), "reason": "Admitted" if is_admitted else "Pending"}
+    kinds = ("QuotaReserved", "Admitted") if is_admitted else ("QuotaReserved",)
+    status: Manifest = {
+        "conditions": [{"type": each, "lastTransitionTime": CREATED, **said} for each in kinds]
+    }
+    if is_admitted:
+        status["admission"] = {
+            "clusterQueue": "all",
+            "podSetAssignments": [{"name": "main", "count": pods["count"]}],
+        }
+    name, own = f"job-{job['metadata']['name']}", {"queueName": "main", "podSets": [pods]}
+    return owned(thing("Workload", name, api="kueue.x-k8s.io/v1beta2", spec=own, status=status), job)
+
+
+@st.composite
+def jobs(draw: st.DrawFn, name: str) -> tuple[str, list[Manifest], tuple[float, str, bool]]:
+    """The way in which a job gets GPUs, its objects, and its true GPUs, stage and start."""
+    way, count = draw(st.sampled_from(sorted(WAYS))), draw(st.integers(1, 3))
+    stage = draw(st.sampled_from(["queued", "scheduling", "starting", "running"]))
+    first, others = {
+        "queued": ([], []),
+        "scheduling": ([None, "Unbound"], [None, "Unbound", "Pending", "Running"]),
+        "starting": (["Pending"], ["Pending", "Running"]),
+        "running": (["Running"], ["Running"]),
+    }[stage]
+    phases = [draw(st.sampled_from(others if index else first)) for index in range(count if first else 0)]
+    objects = job_with(way, name, count, *filter(None, phases), suspend=stage == "queued")
+    if draw(st.booleans()):
+        objects.append(_in_kueue(objects[0], is_admitted=stage != "queued"))
+    return way, objects, (as_number(int(WAYS[way].of(count) * CARD)), stage, stage == "running")
+
+
+@settings(max_examples=rounds(20, ci=300), deadline=None)
+@given(st.tuples(*map(jobs, "abcd")), st.booleans())
+def test_mixed_clusters(drawn: tuple[tuple[str, list[Manifest], object], ...], is_listed: bool) -> None:
+    ways = sorted({way for way, _, _ in drawn})
+    shared = {(each["kind"], each["metadata"]["name"]): each for way in ways for each in supply(way)}
+    changes = added(*shared.values(), *(each for _, objects, _ in drawn for each in objects))
+    with TemporaryDirectory() as folder, observed(Path(folder), changes, listed=is_listed) as cluster:
+        rows = [job.row for job in jobs_of(cluster)]
+        assert [(row.exact_gpus, row.stage, row.started is not None) for row in rows] == [
+            truth for _, _, truth in drawn
+        ]
+        assert metrics_of(cluster)["ganger_allocatable_gpus"] == sum(WAYS[way].cards for way in ways)
+        assert disagreements(cluster) == []

@@ -1,0 +1,191 @@
+"""What `why`, `why -A`, `report --by job`, `timeline` and the metrics say of the jobs of one cluster."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from prometheus_client.parser import text_string_to_metric_families
+
+from ganger.api.monitoring.job_metrics import JobMetrics
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.gpus.cards import as_number
+from ganger.domain.gpus.counts import total_of
+from ganger.domain.jobs.life import Stage
+from ganger.live.advising.unread_objects import LISTS
+from ganger.live.jobs.reader import is_active
+from ganger.live.read_kinds.pod_status import trouble_of
+from ganger.live.reporters.kubelet import containers_in
+from ganger.queries.lookup.jobs import all_jobs, job_of
+from ganger.queries.overview import overview_at
+from ganger.queries.overview_items import UnstartedJob
+from ganger.queries.past.gpus_in_time import with_gpus
+from ganger.queries.past.timeline import LEAST_POINTS, timeline
+from ganger.queries.report.filing import REPEATING
+from ganger.queries.report.projection import projection_of
+from ganger.queries.report.report import report_of
+from ganger.queries.report.totals import ReportGroup
+from ganger.queries.waiting.job_demand import demand_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_gpus import of_pods
+from ganger.queries.why.checks.started import (
+    failing_containers,
+    runs_elsewhere,
+    runs_on_lost_node,
+    stage_of_pods,
+)
+from ganger.queries.why.question import why_job
+from ganger.worker.cluster import Cluster
+
+
+class Job(NamedTuple):
+    """`listed` is its item in `why -A`, and `row` its latest run in `report --by job`."""
+
+    case: Case
+    listed: UnstartedJob | None
+    row: ReportGroup | None
+
+    @property
+    def started(self) -> bool | None:
+        return True if self.listed is None else self.listed.started
+
+
+def jobs_of(cluster: Cluster) -> list[Job]:
+    state, now = cluster.state.copy(), cluster.clock.now()
+    listed = {each.job.subject: each for each in overview_at(cluster, None, None).items}
+    groups = sorted(report_of(projection_of(cluster), by="job").groups, key=lambda each: str(each.created))
+    rows = {Ref(str(each.kind).partition(".")[0], str(each.namespace), each.name): each for each in groups}
+    cases = (Case(cluster, state, now, ref) for ref in all_jobs(cluster, state, None))
+    return [Job(case, listed.get(case.ref.subject), rows.get(case.ref)) for case in cases]
+
+
+def metrics_of(cluster: Cluster) -> Counter[str]:
+    """The sum of each metric."""
+    metrics = JobMetrics([cluster])
+    metrics.patience_s = 120
+    found = Counter[str]()
+    for family in text_string_to_metric_families(asyncio.run(metrics.text(lambda *_: True)).decode()):
+        for sample in family.samples:
+            found[sample.name] += sample.value
+    return found
+
+
+def disagreements(cluster: Cluster) -> list[str]:
+    jobs = jobs_of(cluster)
+    return [
+        *(f"{job.case.ref.subject}: {each}" for job in jobs for each in _of_job(job)),
+        *_of_sums(cluster, jobs),
+    ]
+
+
+def _of_job(job: Job) -> Iterator[str]:
+    case, listed, row = job
+    if (alone := why_job(case.cluster, case.ref, now=case.now).started) != job.started:
+        yield f"started is {alone} in why, and {job.started} in why -A"
+    if row is None:
+        yield from () if _is_no_run(case) else ("it has no row",)
+        return
+    gpus = listed.exact_gpus if listed else as_number(demand_of(case).gpus)
+    if gpus != row.exact_gpus and not _may_have_other_size(case, row):
+        yield f"GPUs: {gpus} in why, and {row.exact_gpus} in report"
+    if (row.started is None) if job.started else (row.started is not None and not _has_run(case, row)):
+        yield f"start: {job.started} in why, and {row.started} in report"
+    if row.stage not in (stages := _stages(job)):
+        yield f"stage: {stages} in why, and {row.stage} in report"
+
+
+# Where the commands rightly differ: `why` tells of the present, and a row of a whole run.
+
+
+def _is_no_run(case: Case) -> bool:
+    """The Jobs of a CronJob have the rows, and so have jobs that share a gang. A service can be at zero."""
+    job = case.job
+    shares_gang = not job.parts and any(job_of(case.cluster, case.state, pod) != case.ref for pod in job.pods)
+    return case.ref.kind in REPEATING or shares_gang or (job.wanted == 0 and not job.pods)
+
+
+def _may_have_other_size(case: Case, row: ReportGroup) -> bool:
+    """A row keeps the GPUs with which the job started. `why` counts no Pod that has ended or terminates."""
+    is_saved = case.state.observed is not None and case.state.observed.source in LISTS
+    if row.stage == "ended" or not all(map(is_active, case.job.pods)):
+        return True
+    return row.started is not None and (not is_saved or _rolls_out(case))
+
+
+def _has_run(case: Case, row: ReportGroup) -> bool:
+    """A job that ran, and then crashed or was preempted, keeps its first start."""
+    for pod in case.job.pods:
+        if (status := trouble_of(case.state, pod)) is None:
+            if pod.phase != "Pending":
+                return True
+        elif any(
+            each.is_running or any(end and end.began for end in (each.failure, each.before))
+            for each in containers_in(status)
+            if not each.is_init
+        ):
+            return True
+    return bool(row.preemptions)
+
+
+def _rolls_out(case: Case) -> bool:
+    return case.job.wanted != case.job.replicas or case.ref.kind == "LeaderWorkerSet"
+
+
+def _stages(job: Job) -> set[str]:
+    """`report` says `queued` where the queue does. `why` also works out what a queue will do."""
+    case, view = job.case, job.case.job
+    facts = view.parts[0].facts if view.parts else None
+    codes = {each.code for each in job.listed.findings} if job.listed else set()
+    stage = Stage.RUNNING if runs_elsewhere(case) else stage_of_pods(case)
+    if facts and facts.has_ended:  # its run lasts while it has Pods on nodes
+        stages = set(Stage) if view.bound else {Stage.ENDED}
+    elif not (facts or view.bound or view.pending) and (
+        view.pods or job.started or "queue.finished" in codes
+    ):
+        stages = {Stage.ENDED}
+    elif not (facts or view.bound) and view.pending and all(pod.deletion for pod in view.pending):
+        stages = {stage, Stage.ENDED}  # a Pod that is deleted without a node never runs
+    elif stage is not Stage.SCHEDULING:
+        stages = (
+            {stage, Stage.QUEUED} if view.pending and "queue.quotaExceeded" in codes else {stage}
+        )  # it grows
+    elif facts and facts.suspended:
+        stages = {Stage.QUEUED}
+    else:
+        is_gated = any(pod.spec.gates for pod in view.pending)
+        stages = {stage, Stage.QUEUED} if is_gated or any(each.foreign for each in view.groups) else {stage}
+    if _counts_more_pods(case):
+        stages |= {each for each in Stage if stage < each < Stage.ENDED}
+    return {each.name.lower() for each in stages}
+
+
+def _counts_more_pods(case: Case) -> bool:
+    """`report` believes the phase of a Pod on a lost node, and of one that runs again after a crash.
+
+    It also counts the Pods of an earlier step that have succeeded, and the old Pods of a rollout.
+    """
+    return _rolls_out(case) or any(
+        pod.phase == "Succeeded"
+        or (pod.phase == "Running" and pod.deletion is not None)
+        or runs_on_lost_node(case, pod)
+        or any(
+            each.is_running or each.is_init
+            for each in failing_containers(case, pod)
+            if pod.phase == "Running"
+        )
+        for pod in case.job.pods
+    )
+
+
+def _of_sums(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
+    metrics = metrics_of(cluster)
+    last = with_gpus(cluster, timeline(cluster, points=LEAST_POINTS), is_asked=True).moments[-1].gpus
+    on_nodes = total_of(each for job in jobs for each in of_pods(job.case, job.case.job.bound))
+    unstarted = sum(job.listed.exact_gpus for job in jobs if job.listed)
+    figures = {
+        "allocatable": (last.allocatable, metrics["ganger_allocatable_gpus"]),
+        "in use": (last.in_use, metrics["ganger_allocated_gpus"], as_number(on_nodes)),
+        "waiting": (last.waiting, metrics["ganger_waiting_gpus"]),
+        "not started": (unstarted, metrics["ganger_unstarted_gpus"]),
+    }
+    yield from (f"GPUs {name}: {each}" for name, each in figures.items() if max(each) - min(each) > 1e-4)
