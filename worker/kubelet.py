@@ -49,7 +49,7 @@ class Kubelet:
         self._waiting_for_node: dict[str, list[str]] = {}
         """Pods by their missing node."""
         for key in state.pods if pods is None else pods:
-            self._plan(state, key)
+            self.plan(state, key)
 
     def observe(self, state: State, events: Iterable[Event]) -> None:
         """Update the plans after `events`, which led to `state`."""
@@ -57,10 +57,10 @@ class Kubelet:
             payload = event.payload
             pod_of = _POD_OF.get(type(payload))
             if pod_of is not None:
-                self._plan(state, pod_of(payload))
+                self.plan(state, pod_of(payload))
             elif isinstance(payload, NodeAdded):
                 for key in self._waiting_for_node.pop(payload.key, ()):
-                    self._plan(state, key)
+                    self.plan(state, key)
 
     def next_due(self, state: State) -> int | None:
         """The time of the next start or end, in microseconds; None if there is none."""
@@ -83,7 +83,8 @@ class Kubelet:
                 acted.add(key)
                 _act_on(state.pods[key], batch, at)
 
-    def _plan(self, state: State, key: str) -> None:
+    def plan(self, state: State, key: str) -> None:
+        """Note when the Pod next starts or ends. `observe` does that for the Pods of events."""
         at = _next_transition(state, key)
         if at is not None:
             heapq.heappush(self._work_queue, (at, key))

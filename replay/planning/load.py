@@ -200,6 +200,13 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         """That of each template of a Pod, by its number."""
         return {number: spec.shape for number, spec in self._specs().items()}
 
+    def highest_priority(self) -> int:
+        """Among the Pods and the groups of the jobs."""
+        numbers = {each.template for job in self.jobs for each in (*job.pods, *job.later)}
+        numbers.update(each.template for job in self.jobs for each in job.groups)
+        specs = {self.templates[each].spec for each in numbers}
+        return max((msgspec.json.decode(each).get("priority") or 0 for each in specs), default=0)
+
     def _specs(self) -> dict[int, SchedulingSpec]:
         numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
         read = {spec: read_template(spec) for spec in {self.templates[each].spec for each in numbers}}

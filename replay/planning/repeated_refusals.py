@@ -15,8 +15,10 @@ Every other attempt is made. A test compares the bindings with those of the plai
 from collections.abc import Callable, Sequence
 from functools import cache
 
+from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.scheduling.cycle import decide_for
+from ganger.domain.scheduling.cycle import decide, decide_for
+from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, LastOutcome
@@ -32,16 +34,46 @@ class SkippingWorker(Worker):
 
     skipped = skipped_at = 0
     """How many attempts were not made, and so have no GroupAttempted; and the time of the last one."""
+    _idle = -1, -1
+    """The last position and time at which there was no decision."""
 
     def next_end(self) -> int | None:
         """When a Pod next starts or ends."""
         return self._kubelet.next_due(self.cluster.state)
 
+    def start_at_once(self, pod: Pod, highest_priority: int) -> None:
+        """Start `pod`, which has just been bound, without an event, unless a decision could notice that.
+
+        The kubelet would start it after this run of decisions. Until then, the missing start time matters to
+        the order of victims and to a deadline. And a start time has whole seconds, unlike a binding.
+        """
+        state, now = self.cluster.state, self.cluster.clock.now()
+        if not now % SECOND and pod.spec.deadline_s is None and unit_priority(state, pod) >= highest_priority:
+            pod.phase, pod.started_us = "Running", now
+            self._kubelet.plan(state, pod.key)
+
+    def _decide_under_policy(self, state: State, now: int) -> bool:
+        """As `Worker.decide_due`, but it looks for no decision where there can be none."""
+        if self._idle == (state.position, now) or not (state.queue.entities or state.gpu.holds):
+            return False
+        decision = decide(state, now)
+        if decision is None:
+            return False
+        decisions, events = self.limits.decisions if state.queue.several_due else 1, self.limits.events
+        while decision is not None:
+            events -= len(self.cluster.commit(decision))
+            decisions -= 1
+            if decisions <= 0 or events <= 0 or decision.victims or not state.queue.entities:
+                return True
+            decision = decide(state, now)
+        self._idle = state.position, now
+        return True
+
     def decide_due(self) -> bool:
         """Nodes act between two runs of decisions, so a run must end exactly where that of Worker does."""
         state, now = self.cluster.state, self.cluster.clock.now()
         if state.policy is not None:
-            return super().decide_due()
+            return self._decide_under_policy(state, now)
         entity = state.queue.first_due(now)
         if entity is None:
             return False

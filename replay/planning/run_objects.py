@@ -30,7 +30,7 @@ class RunObjects:
         names: list[str] = []
         payloads: list[ev.Payload] = []
         for index, group in enumerate(job.groups):
-            name = f"{number}-{index}"
+            name = name_in_run(job, number, index)
             names.append(name := name if group.uid is None else self._group_names.setdefault(group.uid, name))
             self._jobs_in[name] += 1
             if self._jobs_in[name] > 1:
@@ -65,6 +65,12 @@ class RunObjects:
 
     def daemon(self, template: int, node: str, now: int) -> ev.PodAdded:
         return self.pod(f"daemon-{next(self._uids)}", Pods(template), None, node, now)
+
+
+def name_in_run(job: Job, number: int, index: int, *, is_member: bool = False) -> str:
+    """A unique name for a group or a Pod. It sorts like the name in `simulate`, as names decide ties."""
+    name = job.name.rpartition("/")[2]
+    return f"{name}-{index} {number}" if is_member else f"{name} {number}-{index}"
 
 
 def deletion_of(pod: Pod) -> ev.PodDeleted:

@@ -20,7 +20,13 @@ from ganger.replay.planning.load import Job, Load, Node, Pods
 from ganger.replay.planning.pod_waits import OwedNodes
 from ganger.replay.planning.queues.admissions import Admissions, was_admitted
 from ganger.replay.planning.repeated_refusals import SkippingWorker
-from ganger.replay.planning.run_objects import RunObjects, deletion_of, manifest_of_victim, report_of_start
+from ganger.replay.planning.run_objects import (
+    RunObjects,
+    deletion_of,
+    manifest_of_victim,
+    name_in_run,
+    report_of_start,
+)
 from ganger.replay.planning.unlogged import UnloggedCluster
 from ganger.replay.planning.withdrawals import Withdrawals
 from ganger.replay.simulating.job_controller import JobController, SimulatedJob
@@ -70,6 +76,7 @@ class Running(JobController[_Active]):
         self._later: list[tuple[int, int, int, _Active]] = []
         """A heap of the later Pods to make: when, the number of their job, and their index in it."""
         self._all_have_come = False
+        self._highest_priority = load.highest_priority()
         cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
         self._nodes = ChangingNodes(load, nodes, cluster, self._objects.daemon)
 
@@ -221,7 +228,8 @@ class Running(JobController[_Active]):
         group = None if pods.group is None else f"{active.job.namespace}/{active.groups[pods.group]}"
         node = pods.node if pods.node is not None and self._can_keep(pods.node, pods) else None
         now = self._clock.now()
-        added = self._objects.pod(name or f"{active.number}-{len(active.pods)}", pods, group, node, now)
+        name = name or name_in_run(active.job, active.number, len(active.pods), is_member=group is not None)
+        added = self._objects.pod(name, pods, group, node, now)
         self._job_of[added.key], active.pods[added.key] = active, pods
         if node is None and (pods.had_node or pods.node is not None):
             self.owed.owe(added.key, active.number, now)
@@ -248,6 +256,8 @@ class Running(JobController[_Active]):
             if pods.is_measured and pods.run_us is not None and pods.node is None:
                 # The annotation and the start time have whole seconds, which would shorten a short job.
                 self._state.pod_to_change(key).run_us = pods.run_us + now % SECOND
+            if job.job.workload is None or not job.job.workload.starts_together:
+                self._skipping.start_at_once(pod, self._highest_priority)
         self.owed.settle(key, now)
         if not job.is_gathering:
             return

@@ -38,7 +38,7 @@ JOBS = st.lists(
 
 def trace_of(jobs, nodes):
     made = (
-        Job(f"j{n:02}", at, runs, pods, pods, {"cpu": "1", GPU: str(gpus)}, (), None, priority=priority)
+        Job(f"j{n * 7 % 13}", at, runs, pods, pods, {"cpu": "1", GPU: str(gpus)}, (), None, priority=priority)
         for n, (at, runs, pods, gpus, priority) in enumerate(sorted(jobs))
     )
     return Trace("made-up", tuple(node(f"n{n}", cpu="64", gpu=8) for n in range(nodes)), tuple(made))
