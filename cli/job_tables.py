@@ -15,10 +15,10 @@ class PointsToPlan(click.Command):
     """Looks at the files of `-f`, or at extra arguments, only after the command has failed."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        words = [each for each in args if not each.startswith("-")]
         try:
-            return super().parse_args(ctx, args)
+            return super().parse_args(ctx, list(args))  # click empties the list
         except click.UsageError as error:
+            words = (each for each in args if not each.startswith("-"))
             _refuse_tables((Path(each) for each in words if each in error.message), ctx)
             raise
 

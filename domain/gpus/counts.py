@@ -257,6 +257,8 @@ class GpuCounts:
             gpus = gpus_of(devices) if request.count is None else request.count * largest
         else:
             gpus = (request.count or 1) * CARD * bool(classes_for_gpus([serving], state.gpu_claims.named))
+        if len(self._requested) >= _MOST_KEPT:
+            self._requested.clear()
         self._requested[request, node] = gpus
         return gpus
 

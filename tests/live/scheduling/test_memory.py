@@ -10,6 +10,7 @@ import pytest
 
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.admission import check_stored
+from ganger.domain.gpus import counts as gpu_counts
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
@@ -30,6 +31,7 @@ from support.running.binding_world import BindingWorld
 FIXED_SIZES = (
     (stored_manifests, "_REMEMBERED_SPECS"),
     (check_stored, "_REMEMBERED"),
+    (gpu_counts, "_MOST_KEPT"),
     (node_columns, "_REMEMBERED"),
     (node_usage, "_MOST_CACHES"),
     (residents, "_CACHES"),
