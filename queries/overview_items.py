@@ -5,7 +5,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.domain.explaining.figures import LogMoment, ObjectRef
 from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import guessed_shares, number_of
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -75,10 +75,7 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     @property
     def guessed(self) -> str:
         """A sentence about the `unknown_shares` of all jobs; empty without any."""
-        if not (names := sorted({name for each in self.items for name in each.unknown_shares or ()})):
-            return ""
-        which = f"{', '.join(names)} {number_of(len(names), 'is', 'are')}"
-        return f"ganger cannot tell what share of a card {which}, so some numbers of GPUs are guesses."
+        return guessed_shares(name for each in self.items for name in each.unknown_shares or ())
 
     @property
     def verb(self) -> str:

@@ -16,7 +16,7 @@ from ganger.api.queries import time, under_either_name
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro, without_zeros
-from ganger.queries.past.gpus_in_time import moments_with_gpus
+from ganger.queries.past.gpus_in_time import Counted, moments_with_gpus
 from ganger.queries.past.timeline import TimelineMoment, moments_at
 from ganger.queries.times.time_window import TimeWindow, gang_in_time, until_now, window_of_log
 from ganger.worker.cluster import Cluster
@@ -40,9 +40,9 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
     window = chosen or usual
     starts = column_starts(window)
     moments = moments_at(cluster, [possible.nearest(each) for each in starts], starts.step)
-    resources = resources_in(moments)
+    resources, guessed = resources_in(moments), ""
     if page.sees_all:
-        moments, resources = _with_cards(cluster, moments, resources, page.chosen.get("resource"))
+        (moments, guessed), resources = _with_cards(cluster, moments, resources, page.chosen.get("resource"))
     if not resources and chosen is None:
         return {"chart": None}
     resource = page.chosen.get("resource") or next(iter(resources), CPU)
@@ -56,6 +56,7 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
         "is_one_moment": head.at == whole.begin,
         "resources": resources,
         "waiters": "waiting jobs" if resource == CARDS else "pending Pods",
+        "guessed": guessed if resource == CARDS else "",
         "first": min(max((created - starts.start) // starts.step, 0), len(starts)),
         "targets": [page.changed({"at": _written(max(each.time, created))}) for each in chart.columns],
         "marks": list(marks_of(chart, attempts)),
@@ -68,14 +69,14 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
 
 def _with_cards(
     cluster: Cluster, moments: list[TimelineMoment], resources: list[str], chosen: str | None
-) -> tuple[list[TimelineMoment], list[str]]:
+) -> tuple[Counted, list[str]]:
     """GPU cards come first if they differ from the resources. They come last if counting takes long."""
     counted = moments_with_gpus(cluster, moments, is_asked=chosen == CARDS)
     if counted is None:
-        return moments, [*resources, CARDS] if resources else []
-    if chosen == CARDS or any(each.has_other_gpus for each in counted):
+        return Counted(moments, ""), [*resources, CARDS] if resources else []
+    if chosen == CARDS or any(each.has_other_gpus for each in counted.moments):
         return counted, [CARDS, *resources]
-    return moments, resources
+    return Counted(moments, ""), resources
 
 
 def _chosen_window(

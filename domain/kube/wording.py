@@ -28,6 +28,13 @@ def named(names: Iterable[str]) -> str:
     return f"{shown} and {len(every) - _SHOWN} more" if len(every) > _SHOWN else shown
 
 
+def guessed_shares(resources: Iterable[str]) -> str:
+    """A sentence about resources whose share of a card is a guess; empty without any."""
+    if not (names := named(sorted(set(resources)))):
+        return ""
+    return f"ganger cannot tell what share of a card is behind {names}, so some numbers of GPUs are guesses."
+
+
 def so_many(count: int, what: str) -> str:
     """`1 Pod`, `3 Pods`."""
     return f"{count} {number_of(count, what, plural(what))}"

@@ -8,18 +8,19 @@ The sums are those of all namespaces, so they are not for users who see only som
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import accumulate
-from typing import Final
+from itertools import accumulate, chain
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import Gpus, as_number
 from ganger.domain.kube.times import LATEST, parse_rfc3339
+from ganger.domain.kube.wording import guessed_shares
 from ganger.queries.past.timeline import GpusInTime, Timeline, TimelineMoment
 from ganger.queries.report.projection import projection_of
-from ganger.queries.report.rows import Period, capacity_periods
+from ganger.queries.report.rows import Period, Projection, capacity_periods, lasting
 from ganger.queries.report.tracker import FORMAT
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import ReportCache
@@ -38,17 +39,24 @@ NOT_COUNTED: Final = (
 )
 
 
+class Counted(NamedTuple):
+    """Moments with their `gpus`. `guessed` is a sentence about shares of cards that are guesses, or empty."""
+
+    moments: list[TimelineMoment]
+    guessed: str
+
+
 def with_gpus(cluster: Cluster, found: Timeline, *, is_asked: bool = False) -> Timeline:
     """`found` with the `gpus` of its moments, or else with a note."""
-    moments = moments_with_gpus(cluster, found.moments, is_asked=is_asked)
-    if moments is None:
+    counted = moments_with_gpus(cluster, found.moments, is_asked=is_asked)
+    if counted is None:
         return replace(found, notes=(NOT_COUNTED,))
-    return replace(found, moments=tuple(moments))
+    return replace(found, moments=tuple(counted.moments), notes=(counted.guessed,) if counted.guessed else ())
 
 
 def moments_with_gpus(
     cluster: Cluster, moments: Sequence[TimelineMoment], *, is_asked: bool = False
-) -> list[TimelineMoment] | None:
+) -> Counted | None:
     """None if that takes long, unless it `is_asked` for. The times of `moments` ascend."""
     times = [parse_rfc3339(each.time) for each in moments]
     if not is_asked and _work(cluster, times[0]) > MOST_WORK:
@@ -57,13 +65,23 @@ def moments_with_gpus(
     allocatable = _sampled(capacity_periods(projection.capacity), times)
     in_use = _sampled((each for job in projection.jobs for each in job.allocated), times)
     waiting = _sampled((each for job in projection.jobs for each in job.waiting), times)
-    return [
+    counted = [
         replace(
             moment,
             gpus=GpusInTime(allocatable=as_number(has), in_use=as_number(uses), waiting=as_number(waits)),
         )
         for moment, has, uses, waits in zip(moments, allocatable, in_use, waiting, strict=True)
     ]
+    return Counted(counted, guessed_shares(_unknown_shares(projection, times[0], times[-1])))
+
+
+def _unknown_shares(projection: Projection, begin: int, end: int) -> Iterator[str]:
+    """Those of the nodes and the jobs that have GPUs at some time from `begin` to `end`."""
+    of_nodes = ((step.unknown, [period]) for step, period in lasting(projection.capacity))
+    of_jobs = ((job.unknown, job.allocated) for job in projection.jobs)
+    for names, periods in chain(of_nodes, of_jobs):
+        if names and any(each.begin <= end and (each.end is None or each.end > begin) for each in periods):
+            yield from names
 
 
 def _work(cluster: Cluster, since: int) -> int:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD, as_number, rounded_up
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import guessed_shares, number_of, so_many
 from ganger.queries.report.idle import idle_time
 from ganger.queries.report.rows import Health, JobRow, Period, Projection, lasting
 from ganger.queries.report.totals import (
@@ -33,7 +33,6 @@ from ganger.queries.report.waits import NO_QUEUE, SIZES, percentile, size_of
 
 _NONE: Final = NO_QUEUE
 _UNKNOWN_MODEL: Final = "(unknown)"
-_MOST_NAMED: Final = 5
 
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),
@@ -97,7 +96,9 @@ def report_of(
     )
     down = by_health[Health.NOT_READY], by_health[Health.CORDONED]
     hours = GpuHours(*map(_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
-    notes = [*_window_notes(projection, since, until, older), *projection.notes, *_share_notes(unknown)]
+    notes = [*_window_notes(projection, since, until, older), *projection.notes]
+    if unknown:
+        notes.append(guessed_shares(unknown))
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
@@ -200,16 +201,6 @@ def _window_notes(projection: Projection, since: int | None, until: int | None, 
     if older:
         were = number_of(older, "was", "were")
         yield f"{so_many(older, 'job')} {were} created before {rfc3339(begin)}. GPU-hours count from then on."
-
-
-def _share_notes(unknown: Collection[str]) -> Iterator[str]:
-    if unknown:
-        names = sorted(unknown)
-        more = f" and {len(names) - _MOST_NAMED} more" if len(names) > _MOST_NAMED else ""
-        yield (
-            f"ganger cannot tell what share of a card is behind {', '.join(names[:_MOST_NAMED])}{more}, "
-            "so the GPU-hours may be too high."
-        )
 
 
 def _gpu_hours(gpu_time: int) -> float:

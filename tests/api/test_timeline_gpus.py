@@ -59,6 +59,21 @@ def test_a_long_fold_must_be_asked_for_once(sliced: Api, monkeypatch: pytest.Mon
     assert "gpus" in sliced.get(f"{BOOK}/timeline")["moments"][-1]
 
 
+def test_a_guessed_share_is_named_while_its_node_exists(api: Api) -> None:
+    virtual = node("n1")
+    virtual["status"]["allocatable"]["volcano.sh/vgpu-number"] = "10"
+    api.post(NODES, virtual)
+    api.settle()
+    api.clock.advance_to(api.clock.now() + 10 * SECOND)
+    api.client.delete(f"{NODES}/n1").raise_for_status()
+    api.clock.advance_to(api.clock.now() + 10 * SECOND)
+    api.post(NODES, node("n2", gpu=8))
+    (note,) = api.get(f"{BOOK}/timeline")["notes"]
+    assert "what share of a card is behind volcano.sh/vgpu-number" in note
+    assert note in api.client.get("/ui?resource=gpu-cards").text
+    assert not api.get(f"{BOOK}/timeline?since=-5s").get("notes")
+
+
 def test_a_tenant_gets_none(sliced: Api, tmp_path) -> None:
     require_tokens(sliced, tmp_path, ada={"namespaces": ["other"]})
     found = sliced.client.get(f"{BOOK}/timeline?gpus=true", headers=bearer("ada")).json()

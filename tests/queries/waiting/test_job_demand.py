@@ -37,7 +37,7 @@ def test_a_share_that_is_a_guess_is_named(tmp_path):
     with observed(tmp_path, added(*supply("whole"), *job_with("memory", "a", 1)), listed=True) as cluster:
         jobs = overview_at(cluster, None, None)
     assert jobs.items[0].unknown_shares == ("gpu-memory",)
-    assert "what share of a card gpu-memory is" in render_overview(jobs).plain
+    assert "what share of a card is behind gpu-memory" in render_overview(jobs).plain
 
 
 def test_a_remedy_stops_a_part_of_a_card():
