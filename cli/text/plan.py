@@ -61,6 +61,7 @@ def plan_lines(
     if any(each.found is None and each.queues for each in plan.enough):
         lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
     lines += _without_nodes(runs, goal)
+    lines += _withdrawn(runs, goal)
     if plan.recorded is not None and same is not None:
         lines.append(_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
@@ -107,6 +108,17 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
         else:
             wait = duration_of_seconds(pods.max)
             yield f"{where}, a Pod of {pods.job} waits {wait} for a node after the job's start."
+
+
+def _withdrawn(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
+    """Why a goal can be met although a job never starts, or missed although all waits are short."""
+    for run in [run for run in runs if run.withdrawn.jobs][-1:]:
+        jobs, wait = run.withdrawn.jobs, duration_of_seconds(run.withdrawn.max)
+        said = (
+            f"Under {run.policy} with {nodes_of(run, 'node')}, NEVER STARTED includes {so_many(jobs, 'job')} "
+            f"that {number_of(jobs, 'was', 'were')} deleted after a wait of up to {wait}."
+        )
+        yield said if goal is None else f"{said} Such a wait misses the goal only if it exceeds the limit."
 
 
 def _table(plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None) -> list[str]:
@@ -209,7 +221,7 @@ def _error(recorded: Recorded, run: Run, by: str | None) -> str:
         return "With the same nodes and policy, a run has exactly the waits of the store."
     pairs = (("mean", was.mean, run.wait_seconds.mean), ("p95", was.p95, run.wait_seconds.p95))
     errors = (
-        f"{name} by {'+' if ran >= real else '-'}{duration_of_seconds(abs(ran - real))}"
+        f"{name} by {'+' if ran > real - 1 else '-'}{duration_of_seconds(abs(ran - real))}"
         for name, real, ran in pairs
     )
     never = f", never started by {more:+}" if more else ""

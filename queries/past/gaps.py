@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import NotWatched
 from ganger.live.recording.logged_gaps import LoggedGap, gaps_by_kind
 from ganger.store.log import EventLog
@@ -16,6 +17,9 @@ from ganger.store.recorder_pages import recorded_until
 
 OVERDUE_US: Final = 30 * SECOND
 """A recorder that has not committed for so long has missed three heartbeats."""
+
+MOST_GAPS: Final = 3
+"""So many gaps of a record get a note of their own."""
 
 
 def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap]:
@@ -26,6 +30,15 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
         if _lasts_to(each.gap, since) and (until is None or each.gap.since <= until)
     )
     return sorted(_joined(overlapping), key=lambda each: each.first.position)
+
+
+def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
+    """A gap in the last second gets no note: each record ends with such a one."""
+    gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
+    notes = [f"The record has a gap: {gap_sentence(gap)}." for gap in gaps[:MOST_GAPS]]
+    if len(gaps) > MOST_GAPS:
+        notes.append(f"The record has {so_many(len(gaps) - MOST_GAPS, 'more gap')} in this time.")
+    return notes
 
 
 def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:

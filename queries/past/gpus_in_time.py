@@ -50,8 +50,9 @@ def with_gpus(cluster: Cluster, found: Timeline, *, is_asked: bool = False) -> T
     """`found` with the `gpus` of its moments, or else with a note."""
     counted = moments_with_gpus(cluster, found.moments, is_asked=is_asked)
     if counted is None:
-        return replace(found, notes=(NOT_COUNTED,))
-    return replace(found, moments=tuple(counted.moments), notes=(counted.guessed,) if counted.guessed else ())
+        return replace(found, notes=(*found.notes, NOT_COUNTED))
+    notes = (*found.notes, counted.guessed) if counted.guessed else found.notes
+    return replace(found, moments=tuple(counted.moments), notes=notes)
 
 
 def moments_with_gpus(

@@ -21,6 +21,7 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Amounts, Totals, totals_of
+from ganger.queries.past.gaps import gap_notes
 from ganger.queries.past.holding import AttemptInTime, NodesHeld, story_of
 from ganger.queries.times.moments import Moment, begins_at
 from ganger.store.log import BEYOND
@@ -109,7 +110,7 @@ class Timeline(TimelinePart, frozen=True, kw_only=True):
 
     With `object`, also what happened to a gang or Pod meanwhile: its newest `attempts`, and in `held` which
     jobs had the nodes that it waited for, from when to when. `more_attempts` and `more_held` count those that
-    are left out. `waiting_since` is when that wait began. `notes` say what is not counted.
+    are left out. `waiting_since` is when that wait began. `notes` name gaps, and what is not counted.
     """
 
     step_seconds: int
@@ -155,7 +156,10 @@ def timeline(
     step = round_step(begin.now, end.now, points)
     times = _round_times(begin.now, end.now, step)
     totals = [*_totals_at(cluster, times, end, step), (end.position, span.totals)]
-    answer = Timeline(step_seconds=step // SECOND, moments=tuple(_moments([*times, end.now], totals)))
+    moments, notes = _moments([*times, end.now], totals), gap_notes(cluster.log, begin.now, end.now)
+    if notes:
+        notes.append("The counts of Pods and resources have the changes in a gap only from its end on.")
+    answer = Timeline(step_seconds=step // SECOND, moments=tuple(moments), notes=tuple(notes))
     if about is None:
         return answer
     kind, key = about

@@ -107,7 +107,8 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         """Half of the versions of a Job only count its Pods, or repeat that it is suspended or resumed."""
         if kind != BatchJobReader.declared.name:
             return True
-        before, self.digest = self.digest, crc32(_decode_spec(found.body).spec)
+        job = _decode_spec(found.body)
+        before, self.digest = self.digest, crc32(job.spec, crc32(job.metadata.labels))
         return before != self.digest or _TELLS_MORE.search(found.body) is not None
 
     def read_job(
@@ -225,7 +226,12 @@ class _Queued(_Read, frozen=True):
     status: _Status = _Status()
 
 
+class _WithLabels(msgspec.Struct, frozen=True):
+    labels: msgspec.Raw = msgspec.Raw()
+
+
 class _WithSpec(msgspec.Struct):
+    metadata: _WithLabels = _WithLabels()
     spec: msgspec.Raw = msgspec.Raw()
 
 

@@ -12,14 +12,12 @@ from typing import Final
 import msgspec
 
 from ganger.domain.errors import Expired
-from ganger.domain.explaining.waiting.not_watched import gap_sentence
-from ganger.domain.kube.times import LATEST, SECOND, rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces, unread_nodes
-from ganger.queries.past.gaps import OVERDUE_US, gaps_between
+from ganger.queries.past.gaps import OVERDUE_US, gap_notes
 from ganger.queries.past.timeline import DAY
 from ganger.queries.report.rows import Capacity, JobRow, Projection
 from ganger.queries.report.shared_claims import with_claims_divided
@@ -35,10 +33,9 @@ from ganger.worker.listed_cluster import ListedCluster
 STEP: Final = 20_000
 """Events between two checkpoints. Writing the jobs that end in so many takes some hundredths of a second."""
 
-MOST_GAPS: Final = 3
-"""So many gaps of a record get a note of their own."""
-
-DELETED: Final = "Only the jobs that the cluster still has are counted: jobs that were deleted are missing."
+DELETED: Final = (
+    "Only what the cluster still has is counted: jobs that were deleted are missing, as are Pods."
+)
 
 _encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer
 _decode_job = msgspec.json.Decoder(JobRow).decode
@@ -85,7 +82,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
     lacks_nodes = (
         observed is not None and not cluster.state.node_records and unread_nodes(cluster, cluster.state)
     )
-    notes += _gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
+    notes += gap_notes(log, begin if since is None else since, end if until is None else min(until, end))
     return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes))
 
 
@@ -168,12 +165,3 @@ def _latest(job: JobRow) -> int:
     """The latest time in the row of a job that is over. A window that begins after it does not need it."""
     ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
     return max(job.created, job.ended or 0, *ends, *job.preempted)
-
-
-def _gap_notes(log: EventLog, since: int, until: int) -> list[str]:
-    """A gap in the last second takes nothing from a report: each record ends with such a one."""
-    gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
-    notes = [f"The record has a gap: {gap_sentence(gap)}." for gap in gaps[:MOST_GAPS]]
-    if len(gaps) > MOST_GAPS:
-        notes.append(f"The record has {so_many(len(gaps) - MOST_GAPS, 'more gap')} in this time.")
-    return notes

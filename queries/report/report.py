@@ -97,8 +97,7 @@ def report_of(
     down = by_health[Health.NOT_READY], by_health[Health.CORDONED]
     hours = GpuHours(*map(_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
     notes = [*_window_notes(projection, since, until, older), *projection.notes]
-    if unknown:
-        notes.append(guessed_shares(unknown))
+    notes += _hours_notes((job for job in shown if first <= job.created < last), unknown)
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
@@ -201,6 +200,15 @@ def _window_notes(projection: Projection, since: int | None, until: int | None, 
     if older:
         were = number_of(older, "was", "were")
         yield f"{so_many(older, 'job')} {were} created before {rfc3339(begin)}. GPU-hours count from then on."
+
+
+def _hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
+    """`unknown` are the resources whose share of a card is a guess."""
+    if count := sum(bool(job.gpus) and job.started is not None and not job.allocated for job in jobs):
+        jobs_without = so_many(count, "job")
+        yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."
+    if unknown:
+        yield guessed_shares(unknown)
 
 
 def _gpu_hours(gpu_time: int) -> float:

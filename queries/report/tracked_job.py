@@ -45,6 +45,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     Until it `has_begun` to want Pods, its life has only the creation of its oldest part. `changed` is the
     latest time of a change. It `is_old_service` if its first Pods may be gone since before the log began.
     `awaited` are Pods that own a member and were not seen yet. `asks` are those of its Pods.
+    `namespace_labels` are those from when it got its nodes.
     """
 
     id: str
@@ -60,6 +61,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     needs: int = 1
     asks: tuple[Need, ...] = ()
     labels: dict[str, str] = {}
+    namespace_labels: Mapping[str, str] = {}
     queue: str = ""
     local_queue: str = ""
     serves: int | None = None
@@ -283,7 +285,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             stage=life.stage,
             serves=self.serves,
             asks=self.asks,
-            labels={**of_namespace, **self.labels},
+            labels={**of_namespace, **self.namespace_labels, **self.labels},
             unknown=accounts.unknown,
         )
 

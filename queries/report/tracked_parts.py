@@ -26,7 +26,7 @@ from ganger.queries.report.filing import REPEATING, Filing, is_job_kind
 from ganger.queries.report.parts import QUEUED_KINDS, UNREADABLE, Part, TemplateGpus
 from ganger.queries.report.tracked_job import TrackedJob
 from ganger.queries.report.tracked_nodes import TrackedNodes
-from ganger.queries.report.tracked_pods import TrackedPods, is_old_service
+from ganger.queries.report.tracked_pods import SERVICES, TrackedPods
 
 _NAMES_JOB: Final = re.compile(rb'"ownerReferences"|"labels"')
 
@@ -46,7 +46,7 @@ class TrackedParts:
             is_plain = not group.foreign and _NAMES_JOB.search(seen.object) is None
             self.add_group(group, {"metadata": {}} if is_plain else msgspec.json.decode(seen.object))
         elif (job := self._filing.job_of.get(group.subject)) is not None and seen.object is not UNSET:
-            self._read_group(job, group, msgspec.json.decode(seen.object))
+            self._read_group(job, group, msgspec.json.decode(seen.object), is_update=True)
 
     def add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, filing, subject = self._state, self._filing, group.subject
@@ -54,7 +54,7 @@ class TrackedParts:
         job = filing.job_for(subject, part.maker)
         part.is_top = job.subject == subject
         filing.file(subject, part, job)
-        self._read_group(job, group, manifest)
+        self._read_group(job, group, manifest, is_update=False)
         for kind in QUEUED_KINDS if group.foreign else ():
             self._queued_seen(kind, group.key)
         for below in _groups_in(state.forest.tree(group)) if group.kind == COMPOSITE else (group,):
@@ -65,11 +65,13 @@ class TrackedParts:
                 for key in sorted((*members.pending, *members.bound, *members.foreign)):
                     self._pods.join_group(state.pods[key])
 
-    def _read_group(self, job: TrackedJob, group: Group, manifest: Mapping[str, Any]) -> None:
+    def _read_group(
+        self, job: TrackedJob, group: Group, manifest: Mapping[str, Any], *, is_update: bool
+    ) -> None:
         state, part = self._state, job.parts[group.subject]
         if group.foreign:
             part.read_group(self._gpus, manifest)
-        self._note_template(job, part, manifest)
+        self._note_template(job, part, manifest, is_update=is_update)
         root = group if group.parent is None else root_of(state, group) or group
         if (above := self._filing.job_of.get(root.subject)) is not None:
             is_alone = root.kind == POD_GROUP
@@ -122,7 +124,7 @@ class TrackedParts:
     def _object_changed(self, job: TrackedJob, part: Part, kind: str, manifest: Mapping[str, Any]) -> None:
         at, was_standing = self._pods.seen.at, part.is_standing and not part.pods
         is_scaled_to_zero = self._read_object(part, kind, manifest)
-        self._note_template(job, part, manifest)
+        self._note_template(job, part, manifest, is_update=True)
         if was_standing and part.pods and not job.has_begun:
             job.begin_by(at)
         if part.ended is not None and part.ended < at:
@@ -146,7 +148,7 @@ class TrackedParts:
         )
         with suppress(ValueError):  # a file can have any text there, which then tells nothing
             part.created = seen.when(moment(manifest["metadata"].get("creationTimestamp"), seen.at))
-        part.is_standing = is_old_service(own, part.created, seen)
+        part.is_standing = part.created < seen.at and own.startswith(SERVICES)  # it may have had other Pods
         part.is_news(kind, found)
         self._read_object(part, kind, manifest)
         job = self._filing.job_for(subject, part.maker)
@@ -154,7 +156,7 @@ class TrackedParts:
         if part.is_top and job.counts.placed:
             job.life.take_back(Stage.STARTING)  # only now is it known how many Pods it needs
         self._filing.file(subject, part, job)
-        self._note_template(job, part, manifest)
+        self._note_template(job, part, manifest, is_update=False)
         self._filing.gather(own, found.uid, job)
         if part.ended is not None:
             job.correct_ends(job.pods.values())
@@ -181,10 +183,16 @@ class TrackedParts:
                 for pod in job.pods:
                     self._pods.recount(pod.partition("/")[2])
 
-    def _note_template(self, job: TrackedJob, part: Part, manifest: Mapping[str, Any]) -> None:
-        """Until a job has Pods, its templates stand for them. The labels of its top override theirs."""
+    def _note_template(
+        self, job: TrackedJob, part: Part, manifest: Mapping[str, Any], *, is_update: bool
+    ) -> None:
+        """Until a job has Pods, its templates stand for them. The labels of its top override theirs.
+
+        Once it has had nodes, a new value of a label would move its past GPU-hours to another group.
+        """
         if part.is_top:
-            job.labels = job.labels | (manifest["metadata"].get("labels") or {})
+            own = manifest["metadata"].get("labels") or {}
+            job.labels = own | job.labels if is_update and job.life.bound is not None else job.labels | own
         if part.labels and not job.pods:
             job.labels = part.labels | job.labels
         if part.asks and not (job.pods or job.life.bound):

@@ -22,7 +22,7 @@ from ganger.queries.report.tracked_job import TrackedJob
 from ganger.queries.report.tracked_nodes import TrackedNodes
 
 _OLD_US: Final = 3600 * SECOND
-_SERVICES: Final = ("Deployment/", "LeaderWorkerSet/", "ReplicaSet/", "StatefulSet/")
+SERVICES: Final = ("Deployment/", "LeaderWorkerSet/", "ReplicaSet/", "StatefulSet/")
 _SERVING_OWNERS: Final = ("DaemonSet", "ReplicaSet", "StatefulSet")
 _MOST_ASKS: Final = 16
 """Different Pods of one job. A job with more could use at least the nodes of these."""
@@ -64,7 +64,7 @@ class TrackedPods:
         if maker.owners:
             kind = maker.owners[0].kind
             job.is_service |= kind in _SERVING_OWNERS
-            job.is_old_service |= kind == "DaemonSet" or is_old_service(job.subject, life.created, self.seen)
+            job.is_old_service |= kind == "DaemonSet" or _is_old_service(job.subject, life.created, self.seen)
         self._filing.file(pod.subject, life, job)
         if maker.owners:
             self._adopt_group(pod)
@@ -169,9 +169,9 @@ class TrackedPods:
                     self.recount(subject.partition("/")[2])
 
 
-def is_old_service(subject: str, created: int, seen: Seen) -> bool:
+def _is_old_service(subject: str, created: int, seen: Seen) -> bool:
     """Whether the log first sees a service so late that its first Pods may have been replaced."""
-    return created < seen.at - _OLD_US and subject.startswith(_SERVICES)
+    return created < seen.at - _OLD_US and subject.startswith(SERVICES)
 
 
 @lru_cache(maxsize=1024)

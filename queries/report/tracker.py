@@ -4,7 +4,7 @@
 what their events do. A row is closed when its job has no member left, or has run and ended for good.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -29,7 +29,7 @@ from ganger.queries.report.tracked_parts import TrackedParts
 from ganger.queries.report.tracked_pods import TrackedPods
 from ganger.worker.cluster import Cluster
 
-FORMAT: Final = 3
+FORMAT: Final = 4
 """Of the rows and of what `save` gives. Raise it when the same log gives others."""
 
 
@@ -87,7 +87,10 @@ class JobTracker:
             key = f"{namespace}/{job.local_queue}"
             if (found := state.read_objects.get(LOCAL_QUEUE.name, {}).get(key)) is not None:
                 queue = found.manifest.get("spec", {}).get("clusterQueue", "")
-        return job.row(queue, state.nodes.pods_on_nodes.namespaces.get(namespace, {}))
+        return job.row(queue, self._namespace_labels(job))
+
+    def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
+        return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
 
     def _seen_at(self, at: int) -> Seen:
         is_list = self.state.observed is not None and self.state.observed.source == "objects"
@@ -134,6 +137,8 @@ class JobTracker:
         kept = self._kept.open
         for job in [kept.jobs[each] for each in kept.unsettled]:
             job.settle()
+            if job.life.bound is not None and not job.namespace_labels:
+                job.namespace_labels = self._namespace_labels(job)
             if job.life.ended is not None and (not (job.pods or job.parts) or self._is_final(job)):
                 if job.is_run:
                     self._kept.closed.append(self._row(job))

@@ -21,6 +21,7 @@ from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.state.stored_manifests import read_node
 from ganger.replay.planning.load import Job, Load
+from ganger.replay.planning.node_pool import selects_by_name
 from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
 from ganger.replay.planning.queues.objects import objects_over_time
 from ganger.replay.planning.run import Run
@@ -78,7 +79,8 @@ def job_sets(load: Load, pool: Sequence[int]) -> JobSets:
 def _can_use(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
     """Whether a Pod of each job could be on one of `nodes`. Of a job with GPUs, only Pods with GPUs count."""
     shapes = load.shapes()
-    fits = {number: could_have(nodes[0], shape) for number, shape in shapes.items()}
+    different = nodes if selects_by_name(load) else nodes[:1]
+    fits = {number: any(could_have(node, shape) for node in different) for number, shape in shapes.items()}
     with_gpus = {number for number, shape in shapes.items() if gpu_amounts(shape.requests)}
     versions = [objects for _, objects in objects_over_time(load)] if load.queues else []
 

@@ -21,7 +21,7 @@ from ganger.replay.planning.job_sets import SetWaits, set_waits, waited_in_vain
 from ganger.replay.planning.load import Load
 
 _FACTOR: Final = 2
-_NOISE_S: Final = 15
+NOISE_S: Final = 15
 """A Pod's backoff in kube-scheduler lasts up to 10 seconds, and controllers take a few more."""
 
 
@@ -55,7 +55,7 @@ def why_far(goal: Goal, one: Replayed) -> str | None:
         return f"it never starts {so_many(never, 'job')} that did start"
     for where, real, ran in _figures(goal, one):
         is_off = max(real, ran) > _FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
-        if abs(real - ran) > _NOISE_S and (is_off or ran <= goal.seconds < real):
+        if abs(real - ran) > NOISE_S and (is_off or ran <= goal.seconds < real):
             return _difference(goal, where, real, ran)
     return None
 
@@ -63,7 +63,7 @@ def why_far(goal: Goal, one: Replayed) -> str | None:
 def near_miss(goal: Goal, one: Replayed) -> str | None:
     """As `why_far`, if the run meets the goal and the record missed it, but they are too close to be far."""
     for where, real, ran in _figures(goal, one):
-        if ran <= goal.seconds < real <= ran + _NOISE_S:
+        if ran <= goal.seconds < real <= ran + NOISE_S:
             return _difference(goal, where, real, ran)
     return None
 

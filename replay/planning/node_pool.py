@@ -23,7 +23,7 @@ from ganger.replay.planning.load import CannotPlan, Load, Node
 from ganger.replay.simulating.traces import node_manifest, without_limits
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
-_SHOWN: Final = 3
+_SHOWN: Final = 8
 
 
 def with_nodes_like(load: Load, has: Mapping[str, str], most: int | None = None) -> Load:

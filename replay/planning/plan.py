@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import BrokenExecutor, Executor, as_completed
 from functools import cached_property, partial
 from heapq import heappop, heappush
+from itertools import chain
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -20,6 +21,7 @@ from ganger.replay.planning.load import CannotPlan, Load
 from ganger.replay.planning.memory import refuse_too_large
 from ganger.replay.planning.model_error import Replayed, replayed
 from ganger.replay.planning.node_pool import has_changed, nodes_of
+from ganger.replay.planning.open_waits import deciding_open_waits
 from ganger.replay.planning.pod_waits import OwedNodes
 from ganger.replay.planning.queues.limits import not_modelled
 from ganger.replay.planning.run import Run, run_load
@@ -101,10 +103,14 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class _Result(NamedTuple):
-    """With a goal, `replayed` compares the run with the record, for each set of jobs that is judged."""
+    """With a goal, `replayed` compares the run with the record, for each set of jobs that is judged.
+
+    `open_waits` names the jobs whose unknown waits could make this run miss the goal that it meets.
+    """
 
     run: Run
     replayed: tuple[Replayed, ...] = ()
+    open_waits: tuple[str, ...] = ()
 
 
 class _Variant:
@@ -176,8 +182,10 @@ class Planner:
             policy, queues = each
             variant, found = variants[queues], for_counted[each] if for_all[each] is None else for_all[each]
             assert variant.sets is not None
-            runs, doubts = variant.runs(policy), doubts_of(goal, variant.load, variant.sets, compared or ())
+            runs = variant.runs(policy)
             last = runs[max(runs) if found is None else found]
+            open_waits = variant.results[name_of(last)].open_waits
+            doubts = doubts_of(goal, variant.load, variant.sets, compared or (), open_waits)
             notes = notes_of(goal, variant.sets, last, for_counted=for_counted[each], alone=alone.get(each))
             nodes = None if doubts else for_all[each]
             estimate = found if nodes is None else None
@@ -253,7 +261,15 @@ class Planner:
         try:
             variants = {
                 submit(
-                    _run, SCHEDULER, variant.packed, self._pool, name, config, self._by, variant.sets
+                    _run,
+                    SCHEDULER,
+                    variant.packed,
+                    self._pool,
+                    name,
+                    config,
+                    self._by,
+                    variant.sets,
+                    self._goal,
                 ): variant
                 for variant, name, config in runs
             }
@@ -280,6 +296,7 @@ def _run(
     config: SchedulerConfigured,
     by: str,
     sets: JobSets | None,
+    goal: Goal | None,
 ) -> _Result:
     if version != SCHEDULER:  # a worker can join later
         raise CannotPlan(f"a Dask worker has {SCHEDULER}, but this is {version}")
@@ -297,7 +314,7 @@ def _run(
         on_end=lambda waits, owed: ends.append((waits, owed)),
     )
     run = replace(run, queues=name.queues, nodes_as_recorded=name.as_recorded)
-    if sets is None:
+    if sets is None or goal is None:
         return _Result(run)
     ((waits, owed),) = ends
     of_set = partial(set_waits, load, waits=waits, by=by, owed=owed)
@@ -307,8 +324,10 @@ def _run(
         elsewhere=of_set(sets.elsewhere),
         without_gpus=of_set(sets.without_gpus),
     )
-    judged = (sets.counted, sets.elsewhere) if load.is_recorded and name.nodes == len(pool) else ()
-    return _Result(run, tuple(replayed(load, each, waits, by) for each in judged))
+    judged = (sets.counted, sets.elsewhere) if load.is_recorded else ()
+    compared = (replayed(load, each, waits, by) for each in judged if name.nodes == len(pool))
+    unknown = (deciding_open_waits(goal, load, each, waits, by) for each in judged if goal.is_met_by(run))
+    return _Result(run, tuple(compared), tuple(chain.from_iterable(unknown)))
 
 
 def _recorded(load: Load, by: str, sets: JobSets | None) -> Recorded:

@@ -16,7 +16,7 @@ from ganger.replay.planning.model_error import Replayed, near_miss, why_far
 class Doubt(msgspec.Struct, frozen=True):
     """A reason why the runs cannot tell how many nodes are enough. `message` is a sentence."""
 
-    cause: Literal["leftOut", "farFromRecord"]
+    cause: Literal["leftOut", "farFromRecord", "stillWaiting"]
     message: str
 
 
@@ -42,8 +42,13 @@ class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
         return self.estimate if self.nodes is None else self.nodes
 
 
-def doubts_of(goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replayed]) -> tuple[Doubt, ...]:
-    """`unchanged` compares a run of the unchanged cluster with the record, for each set that is judged."""
+def doubts_of(
+    goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replayed], open_waits: Sequence[str]
+) -> tuple[Doubt, ...]:
+    """`unchanged` compares a run of the unchanged cluster with the record, for each set that is judged.
+
+    `open_waits` names the jobs whose waits after the end of the record decide whether the goal is met.
+    """
     harmless = load.left_out_without_gpus if sets.counts_gpu_jobs else {}
     left_out = {why: n for why, count in load.left_out.items() if (n := count - harmless.get(why, 0)) > 0}
     doubts = []
@@ -59,6 +64,15 @@ def doubts_of(goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replaye
     if far := next(filter(None, (why_far(goal, each) for each in unchanged)), None):
         doubts.append(
             Doubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
+        )
+    if open_waits:
+        jobs = f"{so_many(len(open_waits), 'job')}, such as {open_waits[0]}"
+        doubts.append(
+            Doubt(
+                "stillWaiting",
+                f"The record ends during the wait of {jobs}. A run only guesses when the jobs in the way "
+                "end. Record for longer, or give an earlier --until.",
+            )
         )
     return tuple(doubts)
 

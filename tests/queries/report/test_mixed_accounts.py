@@ -178,6 +178,42 @@ def test_a_label_is_that_of_the_job_else_of_its_pods_else_of_its_namespace(sqlit
     assert [(each.name, each.jobs) for each in record.report("label=other").groups] == [("(none)", 3)]
 
 
+def test_a_changed_label_does_not_move_the_hours_of_a_job_that_has_run(sqlite_store):
+    def with_team(manifest, team):
+        return manifest | {"metadata": manifest["metadata"] | {"labels": {"team": team}}}
+
+    (a, of_a), plain, (c,) = (
+        *(job_with("whole", name, 1, "Running") for name in "ab"),
+        job_with("whole", "c", 1),
+    )
+    space = thing("Namespace", "team", namespace="")
+    record = Record(sqlite_store, _node(), *(with_team(each, "old") for each in (space, a, c)), of_a, *plain)
+    record.after(1).put(*(with_team(each, "new") for each in (space, a, c))).after(1)
+    groups = record.report("label=team").groups
+    assert {each.name: (each.jobs, each.gpu_hours) for each in groups} == {"old": (2, 8), "new": (1, 0)}
+
+
+def test_a_listed_job_whose_pods_are_gone_is_named_in_a_note(tmp_path):
+    (job,) = job_with("whole", "a", 1)
+    complete = {"type": "Complete", "status": "True", "lastTransitionTime": CREATED}
+    job["status"] = {
+        "startTime": CREATED,
+        "completionTime": CREATED,
+        "succeeded": 1,
+        "conditions": [complete],
+    }
+    with observed(tmp_path, added(_node(), job)) as cluster:
+        assert "The GPU-hours of 1 job are missing" in report_of(projection_of(cluster)).notes[-1]
+
+
+def test_a_listed_service_waits_from_its_oldest_pod(sqlite_store):
+    record, service = Record(sqlite_store, _node()), made("StatefulSet", "nb", replicas=1, template=TEMPLATE)
+    service["metadata"]["creationTimestamp"] = record.time(0)
+    record.after(0.25).write([{"type": "ADDED", "object": service}])
+    (row,) = record.put(_pod("nb-0", service)).after(1).report().groups
+    assert (row.created, row.wait_seconds.max) == (record.time(0.25), 0)
+
+
 def test_each_start_of_a_service_from_zero_is_a_row(sqlite_store):
     def scaled(replicas):
         return made("StatefulSet", "notebook", replicas=replicas, template=TEMPLATE)

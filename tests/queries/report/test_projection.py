@@ -16,7 +16,7 @@ from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import CURRENT, draft
-from ganger.queries.past.timeline import DAY
+from ganger.queries.past.timeline import DAY, timeline
 from ganger.queries.report import projection
 from ganger.queries.report.projection import projection_of
 from ganger.queries.report.report import report_of
@@ -232,6 +232,13 @@ def test_a_gap_that_begins_where_the_report_ends_is_no_news(sqlite_store, batche
     log = filled(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
     found = projection_of(opened(log, now=end + 99 * SECOND), batches[-1].at)
     assert (found.end, len(found.notes)) == (end, notes)
+
+
+def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
+    cluster = opened(filled(sqlite_store, batches), now=batches[-1].at)
+    *gaps, effect = timeline(cluster).notes
+    assert gaps == [each for each in projection_of(cluster).notes if "gap" in each]
+    assert "only from its end on" in effect
 
 
 def test_a_saved_cluster_begins_with_its_oldest_job():

@@ -11,7 +11,7 @@ from ganger.replay.planning.load import QueueChange, Workload
 from ganger.replay.planning.model_error import replayed, why_far
 from ganger.replay.planning.node_pool import pool_like
 from ganger.replay.simulating.trace_jobs import GPU_MODEL
-from ganger.testing.manifests import pod
+from ganger.testing.manifests import node, pod
 from support.objects.gpu_cluster import job, nodes
 from support.questions.goals import TraceJob, answer, load_of
 from tests.replay.planning.test_runs import Story
@@ -105,6 +105,34 @@ def test_the_record_is_compared_with_a_run_whose_nodes_come_when_they_came(sqlit
     load = story.then(600, nodes(2)[1]).then(2000).load()
     found = answer(load, Goal("p95", 60), like="n0")
     assert (found.nodes, found.doubts) == (2, ())
+
+
+@pytest.mark.parametrize(
+    ("goal", "others", "is_unknown"),
+    [
+        pytest.param(Goal("max", 60), 0, True, id="the longest wait"),
+        pytest.param(Goal("p95", 60), 0, True, id="one of two jobs"),
+        pytest.param(Goal("p95", 60), 30, False, id="one of many jobs"),
+        pytest.param(Goal("max", 10), 0, False, id="starts on a further node"),
+    ],
+)
+def test_a_wait_that_outlasts_the_record_is_not_known(sqlite_store, goal, others, is_unknown):
+    story = Story(sqlite_store, *nodes(1))
+    for number in range(others + 1):
+        story.then(0, *job(f"short-{number}", 8, runs=1)).then(2)
+    story.then(0, *job("runs", 8)).then(5, *job("stuck", 8))
+    found = answer(story.then(30, node("later")).load(), goal, like="n0")
+    assert [each.cause for each in found.doubts] == ["stillWaiting"] * is_unknown
+    assert (found.nodes is None) == is_unknown
+    assert all("stuck" in each.message for each in found.doubts)
+
+
+def test_a_job_that_selects_one_of_the_nodes_by_name_is_counted(sqlite_store):
+    first, second = nodes(2)
+    second["metadata"]["labels"]["kubernetes.io/hostname"] = "n1"
+    pinned = pod("p", gpu=1, nodeSelector={"kubernetes.io/hostname": "n1"})
+    load = Story(sqlite_store, first, second, node("other"), pinned).then(10).load()
+    assert job_sets(load, pool_like(load, "n1")).counted == (0,)
 
 
 def test_a_record_that_missed_the_goal_by_a_few_seconds_is_named():
