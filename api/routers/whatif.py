@@ -17,9 +17,9 @@ from ganger.api.queries import AT, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
 from ganger.queries.times.moments import span_of
+from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.deleted_jobs import delete_any, kind_to_delete
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
-from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster

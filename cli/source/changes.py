@@ -10,9 +10,9 @@ from ganger.cli.named_objects import existing
 from ganger.cli.targets import NamedObject
 from ganger.domain.kube.kinds import KINDS, known_kind
 from ganger.queries.why.trial.read_edits import declared_for
+from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.deleted_jobs import delete_any
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
-from ganger.replay.comparing.submitted_jobs import apply_any
 from ganger.replay.comparing.whatif import DEADLINE_S, as_wanted
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster

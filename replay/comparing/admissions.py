@@ -16,7 +16,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.reading import has_queues, kueue_reading
 from ganger.live.read_kinds.kueue import KUEUE_GROUP
 from ganger.replay.comparing.kueue_turns import case_in, holds_quota, kueue_turns
-from ganger.replay.comparing.submitted_jobs import QueueAnswer, Submission, submitted
+from ganger.replay.comparing.submissions import QueueAnswer, Submission, submitted
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart
 from ganger.worker.batch import RequestOutcome

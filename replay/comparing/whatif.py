@@ -27,7 +27,8 @@ from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_mini
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
 from ganger.replay.comparing.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.replay.comparing.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
-from ganger.replay.comparing.submitted_jobs import SubmittedJob, release, submit
+from ganger.replay.comparing.submissions import release, submit
+from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
 from ganger.replay.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of

@@ -16,7 +16,7 @@ from ganger.queries.why.case.planned_pods import ALL_ROLES, QueuePlacing, planne
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.remedies.proving import with_remedies
 from ganger.queries.why.remedies.side_effects import with_side_effects
-from ganger.replay.comparing.submitted_jobs import apply_any
+from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.whatif import whatif
 from support.questions.creating import case_of, job, spec_of, thing
 
