@@ -8,6 +8,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
+from ganger.live.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING
 from ganger.live.jobs.owners import JOB_NAME
 from ganger.live.jobs.reader import (
     JobChild,
@@ -23,6 +24,7 @@ from ganger.live.read_kinds.declaration import CONDITIONS, MIN_PARALLELISM, Read
 JOB_SPEC: Final = fields(
     "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",
     "managedBy",
+    scheduling=SCHEDULING,
     template=Value.POD_TEMPLATE,
 )
 
@@ -55,7 +57,7 @@ class BatchJobReader(JobReader):
             spec=JOB_SPEC,
             status=fields("startTime ready succeeded failed failedIndexes", conditions=CONDITIONS),
         ),
-        annotations=(MIN_PARALLELISM,),
+        annotations=(MIN_PARALLELISM, GROUP_TEMPLATE),
         if_managed="ready",
     )
     controller = "job-controller"
