@@ -5,14 +5,23 @@ from typing import Any
 
 from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.state.state import State
+from ganger.live.creation.added_tolerations import added_tolerations
 from ganger.live.read_kinds.objects import object_of, objects_of_kind
 from ganger.live.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 
 
 def as_created(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
+    """`with_policies`, and with the tolerations that the cluster is seen to add. Raises as that does."""
+    made = with_policies(state, namespace, template)
+    if added := added_tolerations(state, made["spec"]):
+        made["spec"]["tolerations"] = [*(made["spec"].get("tolerations") or ()), *added]
+    return made
+
+
+def with_policies(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
     """`template` with the defaults of LimitRanges, and the overhead and scheduling of its RuntimeClass.
 
-    Raises ValueError if an amount is no quantity.
+    It looks at no Pod and no node. Raises ValueError if an amount is no quantity.
     """
     spec = template.get("spec") or {}
     runtime_class = object_of(state, RUNTIME_CLASS, spec.get("runtimeClassName") or "")

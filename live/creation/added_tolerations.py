@@ -1,0 +1,133 @@
+"""The tolerations that an API server adds to Pods which request GPUs, or another extended resource.
+
+Source: Kubernetes, the admission plugin ExtendedResourceToleration. No API says whether it is enabled, but
+Pods show it: one has the plugin's toleration although the template of its job lacks it, and no Pod since
+then is without it. Users write the same toleration by hand, so a Pod whose job was not read shows nothing.
+"""
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Final
+
+from ganger.domain.creation.containers import SIDES, containers_of, stated
+from ganger.domain.kube.taints import Taint, Toleration, tolerated, toleration_of
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.state import State
+from ganger.domain.state.totals import is_extended
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.owners import JOB_NAME
+from ganger.live.jobs.per_state import once_per_state
+from ganger.live.jobs.reader import JobReader
+from ganger.live.jobs.registry import READERS
+
+_EFFECT: Final = "NoSchedule"
+_MANAGED_BY_KUEUE: Final = "kueue.x-k8s.io/managed"
+"""Kueue adds the tolerations of a flavor to such a Pod, and not to its template."""
+_MOST_JOBS: Final = 200
+"""Only the templates of the jobs with the newest Pods are read."""
+
+
+def added_tolerations(state: State, spec: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Those that a Pod with `spec` would get, and that it needs for a taint of some node."""
+    return [_toleration_for(resource) for resource in _assumed(state, spec)]
+
+
+def assumptions(state: State, spec: Mapping[str, Any]) -> tuple[str, ...]:
+    """A sentence for each of `added_tolerations`. It names no Pod, so any tenant may read it."""
+    return tuple(
+        f"It is assumed that the cluster adds the toleration for {resource}:{_EFFECT} to Pods that request "
+        f"{resource}, since another Pod has it although its template does not."
+        for resource in _assumed(state, spec)
+    )
+
+
+def _toleration_for(resource: str) -> dict[str, str]:
+    return {"key": resource, "operator": "Exists", "effect": _EFFECT}
+
+
+def _assumed(state: State, spec: Mapping[str, Any]) -> list[str]:
+    found = []
+    for resource in sorted(_requested(spec)):
+        own = _tolerations_in(spec)
+        is_needed = any(not tolerated(taint, own) for taint in _taints(state).get(resource, ()))
+        shown = partial(_is_shown, state, resource)
+        if is_needed and state.remembered((__name__, resource), state.position, shown):
+            found.append(resource)
+    return found
+
+
+def _requested(spec: Mapping[str, Any]) -> set[str]:
+    names = (name for each in containers_of(spec) for side in SIDES for name in stated(each, side))
+    return {name for name in names if "/" in name and is_extended(name)}
+
+
+def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
+    return [toleration_of(each.fields) for each in Section(spec, ("spec",)).each("tolerations")]
+
+
+@once_per_state
+def _taints(state: State) -> Mapping[str, set[Taint]]:
+    """The taints of nodes that the plugin's tolerations can cover, by key."""
+    found = defaultdict(set)
+    for node in state.nodes.names():
+        for taint in state.nodes.facts(node).taints:
+            if taint.effect == _EFFECT:
+                found[taint.key].add(taint)
+    return found
+
+
+def _is_shown(state: State, resource: str) -> bool:
+    added = toleration_of(_toleration_for(resource))
+    having, last_without = [], -1
+    for pod in list(state.pods.values()):
+        if pod.spec.extended and any(each.resource == resource for each in pod.spec.extended):
+            if added in pod.spec.shape.tolerations:
+                having.append(pod)
+            else:
+                last_without = max(last_without, pod.created_us)
+    since = sorted((pod for pod in having if pod.created_us > last_without), key=lambda pod: -pod.created_us)
+    readers = [reader for reader in READERS if state.read_objects.get(reader.declared.name)]
+    tried = set()
+    for pod in since:
+        if (found := _job_of(state, readers, pod)) is None or found[1].arrival in tried:
+            continue
+        if _lacks(*found, pod, added):
+            return True
+        tried.add(found[1].arrival)
+        if len(tried) == _MOST_JOBS:
+            break
+    return False
+
+
+def _job_of(state: State, readers: Sequence[JobReader], pod: Pod) -> tuple[JobReader, ReadObject] | None:
+    """A State lacks the owners of Pods. But controllers begin the name of a Pod with that of its job."""
+    labels, key = dict(pod.labels), pod.key
+    if _MANAGED_BY_KUEUE in labels:
+        return None
+    named = labels.get(JOB_NAME) or labels.get("job-name")
+    while "/" in (key := key.rpartition("-")[0]):
+        kinds = ((reader, state.read_objects[reader.declared.name].get(key)) for reader in readers)
+        if jobs := [(reader, job) for reader, job in kinds if job is not None]:
+            is_certain = len(jobs) == 1 and named in (None, key.partition("/")[2])
+            return jobs[0] if is_certain else None
+    return None
+
+
+def _lacks(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
+    """Whether `pod` was made from the present templates of `job`, and cannot have `added` from them."""
+    manifest = job.manifest
+    metadata = Section(manifest).at("metadata")
+    try:
+        created, is_edited = metadata.time("creationTimestamp"), metadata.number("generation", 1) > 1
+        is_older = job.arrival < pod.arrival if created is None else created <= pod.created_us
+        if not is_older or (is_edited and reader.declared.name != "Job.batch"):
+            return False  # the template of a Job cannot change while it has Pods
+        specs = [Section(role.template or {}).at("spec").fields for role in reader.facts(manifest).roles]
+        could_give = (
+            not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs
+        )
+        return not any(could_give) and any(added.key in _requested(spec) for spec in specs)
+    except (ValueError, AttributeError, TypeError):
+        return False  # an invalid job shows nothing, and `why` tells what is wrong with it
