@@ -108,6 +108,7 @@ class JobFacts(NamedTuple):
     - `makes`: how many objects of each kind of job it needs for its Pods, by `ReadKind.name`.
     - `is_autoscaled`: whether an autoscaler chooses the job's size, and not its user.
     - `locks`: the locks that the job has, as the messages of waiting jobs name them.
+    - `blocked`: the condition by which its controller makes no Pod until its scheduling objects are right.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
     """
 
@@ -129,6 +130,7 @@ class JobFacts(NamedTuple):
     rolling: RollingUpdate | None = None
     locks: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
+    blocked: Quoted | None = None
 
     def says(self, *progress: Progress) -> bool:
         return (

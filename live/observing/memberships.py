@@ -61,7 +61,10 @@ class Memberships:
             for naming in namings:
                 self._gangs.setdefault(naming, set()).add(key)
         self._named_by = journal.open("namedBy", str, tuple[Naming, ...])
-        """How each Pod names its gangs: first by their names, and the one that it is scheduled with first."""
+        """How each Pod names its gangs: first by their names, and the one that it is scheduled with first.
+
+        The default PodGroup of its Job is last, as an owner of the system KUBERNETES.
+        """
         self._pods: dict[str, dict[str, None]] = {}
         """The Pods that name a gang in some way, whatever its system."""
         for pod, named_by in self._named_by.items():
@@ -149,6 +152,11 @@ class Memberships:
         if named_by and not named_by[0].owner:
             return self.key_for(named_by[0].system, named_by[0].gang)
         return None
+
+    def default_of(self, pod: str) -> str | None:
+        """The key of the default PodGroup that `pod` is in while it has no gang; None if it has no such."""
+        named_by = self._named_by.get(pod)
+        return named_by[-1].gang if named_by and named_by[-1].system == KUBERNETES else None
 
     def pods_naming(self, names: Iterable[str]) -> list[str]:
         """The Pods that name a gang by one of `names`: keys, and uids of owners."""

@@ -32,6 +32,7 @@ from ganger.live.foreign.groups import MadeGroup, groups_of
 from ganger.live.foreign.labelled import Labelled
 from ganger.live.foreign.present_pods import PresentPod, PresentPods, present_in
 from ganger.live.foreign.registry import ADAPTERS
+from ganger.live.observing.default_groups import DefaultGroups, group_of_job_pod
 from ganger.live.observing.journal import Journal
 from ganger.live.observing.kept_objects import (
     KeptMetadata,
@@ -73,6 +74,7 @@ class ObservedGangs:
         self._terms = GangTerms(journal)
         self._own_groups = journal.open("ownGroups", str, bytes)
         """The manifest of each PodGroup of Kubernetes' own, without the terms that its Pods add."""
+        self._defaults = DefaultGroups(journal, self._own_groups.items())
         self._schedules = schedules
         self._of_workloads = WorkloadGroups(journal)
         self._gangs = journal.open("gangs", tuple[str, str], ObservedGang)
@@ -104,6 +106,11 @@ class ObservedGangs:
 
     def put_pod(self, key: str, pod: KeptPod, group: str | None) -> Iterator[Payload]:
         """Events for what a Pod that is in the log adds to its `group`."""
+        if (default := self._members.default_of(key)) is not None:
+            pod = replace(pod, spec=replace(pod.spec, scheduling_group=None))
+            group = None if group == default else group
+        elif group is not None and group not in self._own_groups and group == group_of_job_pod(pod):
+            self._defaults.put_early_pod(key, pod)
         if group is None or pod.spec.scheduling_group is not None:
             yield from self._put_present(key, None)
         else:
@@ -113,13 +120,19 @@ class ObservedGangs:
         yield from self._follow_terms(self._terms.put_pod(key, pod, group, self._schedules()))
 
     def drop_pod(self, key: str) -> Iterator[Payload]:
+        self._defaults.drop_pod(key)
         yield from self._drop_unnamed(self._members.drop_pod(key))
         yield from self._put_present(key, None)
         yield from self._follow_terms(self._terms.drop_pod(key))
         yield from self._change_groups(self._of_workloads.drop_pod(key))
 
     def lacks_gang(self, pod: KeptPod, group: str | None) -> bool:
-        """Whether `pod` names a gang that is not there. Older records did not read the two labels."""
+        """Whether `pod` names a gang that is not there.
+
+        Older records did not read the two labels, and left each Pod in the default group of its Job.
+        """
+        if group in self._defaults:
+            return self._members.default_of(pod.metadata.key) is None and group == group_of_job_pod(pod)
         if group is None:
             return GANG_NAME in (pod.metadata.labels or ())
         return self._members.system_of(group) is None
@@ -128,16 +141,31 @@ class ObservedGangs:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""
         if self._terms.members.has_left(key):
             return None
-        namespace, own = pod.metadata.namespace, pod.spec.scheduling_group
-        if own is not None and own.pod_group_name:
+        own, default = pod.spec.scheduling_group, self._default_of(pod, key)
+        if default is None and own is not None and own.pod_group_name:
             check_name(own.pod_group_name)
             yield from self._drop_unnamed(self._members.drop_pod(key))
             yield from self._change_groups(self._of_workloads.add_pod(pod))
-            return f"{namespace}/{own.pod_group_name}"
-        named_by = namings_of(pod)
+            return f"{pod.metadata.namespace}/{own.pod_group_name}"
+        return (yield from self._declared_gang(pod, key, default)) or default
+
+    def _default_of(self, pod: KeptPod, key: str) -> str | None:
+        """The default group of the Job of `pod`. Its end does not take the Pod out of its gang."""
+        named, before = group_of_job_pod(pod), self._members.default_of(key)
+        if named in self._defaults:
+            return named
+        return None if named is not None and named in self._own_groups else before
+
+    def _declared_gang(
+        self, pod: KeptPod, key: str, default: str | None
+    ) -> Generator[Payload, None, str | None]:
+        """`group_of` for a Pod that names no PodGroup of Kubernetes' own, or only a `default` one."""
+        namespace, named_by = pod.metadata.namespace, namings_of(pod)
         is_alone = all(each.owner for each in named_by)
         if made_up := is_alone and self._terms.gang_for_topology(pod, self._schedules()):
             named_by += (Naming(Labelled.system, f"{namespace}/{made_up}"),)
+        if default is not None:
+            named_by += (Naming(KUBERNETES, default, owner=True),)
         unnamed = self._members.add_pod(key, named_by)
         if unnamed:
             yield from self._drop_unnamed(unnamed)
@@ -204,10 +232,11 @@ class ObservedGangs:
         """Events for those of `pods` that are now in another group."""
         for key in pods:
             known, group = self._known.get((POD.name, key)), self._members.gang_of(key)
-            if known is None or known.group == group:
+            logged = group or self._members.default_of(key)
+            if known is None or known.group == logged:
                 continue
-            self._known[POD.name, key] = replace(known, group=group)
-            yield PodUpdated(key=key, group=group, node=known.node)
+            self._known[POD.name, key] = replace(known, group=logged)
+            yield PodUpdated(key=key, group=logged, node=known.node)
             if group is None or known.phase in TERMINAL_PHASES:
                 yield from self._put_present(key, None)
             else:
@@ -222,8 +251,9 @@ class ObservedGangs:
         yield from self._follow_terms(self._terms.put_job(kind, key, source))
         for pod in self._terms.loners_below(kind, key):
             name = pod.metadata.key
-            group = yield from self.group_of(pod, name)
+            yield from self.group_of(pod, name)
             yield from self._update_groups([name])
+            group = self._members.gang_of(name)
             yield from self._follow_terms(self._terms.put_pod(name, pod, group, self._schedules()))
 
     def _follow_terms(self, groups: Iterable[str]) -> Iterator[Payload]:
@@ -245,8 +275,18 @@ class ObservedGangs:
             yield from self._make_way(key)
         if kind is POD_GROUP:
             yield from self._record_own_group(key, uid, body)
+            yield from self._regroup(self._defaults.put_group(key, bytes(body)))
         else:
             yield from self._objects.record(kind, key, uid, body)
+
+    def _regroup(self, pods: Iterable[KeptPod]) -> Iterator[Payload]:
+        """Events for Pods whose PodGroup has turned out to be a default one."""
+        for pod in pods:
+            key = pod.metadata.key
+            yield from self._follow_terms(self._terms.drop_pod(key))
+            group = yield from self.group_of(pod, key)
+            yield from self._update_groups([key])
+            yield from self.put_pod(key, pod, group)
 
     def drop_group(self, kind: Kind, key: str) -> Iterator[Payload]:
         if key not in self._gang_with:
@@ -261,6 +301,7 @@ class ObservedGangs:
         """What the end of an object other than a Pod means for the groups."""
         if kind is POD_GROUP:
             self._own_groups.pop(key)
+            self._defaults.drop_group(key)
         if kind is WORKLOAD:
             yield from self.put_workload(key, None)
 

@@ -8,7 +8,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING
+from ganger.live.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING, decides_own_group, gang_minimum
 from ganger.live.jobs.owners import JOB_NAME
 from ganger.live.jobs.reader import (
     JobChild,
@@ -43,6 +43,12 @@ def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up:
     return max(0, pods_at_once(spec, succeeded, given_up) - sum(map(is_active, pods)))
 
 
+def _stated_minimum(spec: Section) -> int | None:
+    """The minCount of a Job's own gang; None if it has none, or one that follows its parallelism."""
+    is_stated = spec.at("scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
+    return gang_minimum(spec) if is_stated else None
+
+
 def _given_up(status: Section) -> int:
     """How many indexes have used up their backoffLimitPerIndex. They get no more Pods."""
     if (count := count_indexes(status.text("failedIndexes"))) is None:
@@ -70,6 +76,7 @@ class BatchJobReader(JobReader):
         runs = OperatorStatus(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
         return JobFacts(
             (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
+            minimum=_stated_minimum(spec) if decides_own_group(manifest) else None,
             suspended=suspended,
             succeeded=status.condition(self.controller, "Complete", "SuccessCriteriaMet"),
             failed=status.condition(self.controller, "Failed", "FailureTarget"),
@@ -77,6 +84,7 @@ class BatchJobReader(JobReader):
             deadline=None if suspended else spec.deadline(status.time("startTime")),
             manager=manager,
             operator_status=runs if manager and 0 < number <= ready else None,
+            blocked=status.condition(self.controller, "SchedulingBlocked"),
         )
 
     def missing(
@@ -108,7 +116,9 @@ class CronJobReader(JobReader):
         _, spec, _ = sections_of(manifest)
         job = spec.at("jobTemplate", "spec")
         role = job.role("main", pods_at_once(job), {}, {})
-        return JobFacts((role,), suspended=spec.if_true("suspend"), zero=job.if_zero("parallelism"))
+        return JobFacts(
+            (role,), _stated_minimum(job), suspended=spec.if_true("suspend"), zero=job.if_zero("parallelism")
+        )
 
     def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         return list(filter(_goes_on, children)) or sorted(children, key=_age)[-1:]

@@ -18,6 +18,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "managed_elsewhere",
         "not_understood",
         "circle",
+        "scheduling_blocked",
         "operator_status",
         "reports_fault",
         "warns",

@@ -34,6 +34,7 @@ from ganger.queries.why.case.job_size import (
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.remedies.groups_of_jobs import at_source
 from ganger.worker.object_views import record_of
 
 
@@ -83,6 +84,8 @@ class _UsersObjects:
     def edited_by(self, change: Remedy) -> Remedy | None:
         if change.pods and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
+        if (of_job := at_source(self._case, change)) is not None:
+            return of_job
         if change.kind == LOWER_MINIMUM and (in_label := lower_where_set(self._case, change)) is not None:
             return in_label
         if change.kind == LOWER_MINIMUM and not can_lower_group(self._case, change.subjects[0]):
