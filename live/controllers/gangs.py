@@ -1,0 +1,140 @@
+"""The PodGroup that Volcano or KAI would make for new Pods which name none.
+
+For most kinds they make groups with a minimum of 1, and ask the Queue for one Pod after the other. A job has
+started only when all the Pods that it needs have passed. So here one group has all of them as its minimum.
+
+Sources: Volcano, createOrUpdatePodGroup and buildPodGroupFromPod; KAI, the default plugin of the podgrouper.
+"""
+
+from collections.abc import Container, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.kube.resources import effective_requests, quantity_of
+from ganger.domain.quota.gang_queues import summed
+from ganger.live.foreign.kai import Kai
+from ganger.live.foreign.volcano import Volcano
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
+from ganger.live.observing.required_topologies import KAI_PLACEMENT
+from ganger.live.queues.kai import NODE_POOL
+from ganger.live.read_kinds.declaration import ReadKind
+from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+
+Manifest = dict[str, Any]
+
+_OF_VOLCANO: Final = "scheduling.k8s.io/group-name"
+_OF_KAI: Final = "pod-group-name"
+_VOLCANO_JOB: Final = "Job.batch.volcano.sh"
+_WITHOUT_OPERATOR: Final = frozenset(
+    {"CronJob.batch", "Deployment.apps", "Job.batch", "Pod", "ReplicaSet.apps", "StatefulSet.apps"}
+)
+_KAI_PRIORITIES: Final = {"Deployment": "inference", "Notebook": "build"}
+
+
+class MadeGang(NamedTuple):
+    """The `pods` name the group among `objects`. `doubt` is a clause on what is not known of it."""
+
+    objects: Sequence[Manifest]
+    pods: Sequence[Manifest]
+    doubt: str = ""
+
+
+def with_gang(
+    job: Mapping[str, Any], pods: Sequence[Manifest], needed: int, classes: Container[str]
+) -> MadeGang:
+    """`job` is as its user wrote it, with a uid; a single Pod is its own job. `classes` are the PriorityClasses.
+
+    Raises ValueError, with field and rule.
+    """
+    schedulers = {pod["spec"].get("schedulerName") for pod in pods}
+    annotated = {name for pod in pods for name in pod["metadata"].get("annotations") or ()}
+    if not pods or annotated & {_OF_VOLCANO, _OF_KAI}:
+        return MadeGang((), pods)
+    minimum, kind, doubt = max(min(needed, len(pods)), 1), qualified_kind(job), ""
+    if kind == _VOLCANO_JOB or schedulers <= Volcano.schedulers:
+        group, naming = _of_volcano(job, pods, minimum), _OF_VOLCANO
+        if kind not in (_VOLCANO_JOB, *_WITHOUT_OPERATOR):
+            doubt = "it is not known which PodGroup its operator makes for Volcano, and in which Queue"
+    elif schedulers <= Kai.schedulers:
+        group, naming = _of_kai(job, pods[0], minimum, classes), _OF_KAI
+    else:
+        return MadeGang((), pods)
+    return MadeGang([group], [_annotated(pod, naming, group["metadata"]["name"]) for pod in pods], doubt)
+
+
+def in_queue(group: Manifest) -> Manifest:
+    """`group` after Volcano has let it into its Queue. KAI has no such step."""
+    return (
+        {**group, "status": {"phase": "Inqueue"}}
+        if qualified_kind(group) == VOLCANO_POD_GROUP.name
+        else group
+    )
+
+
+def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:
+    first = sorted(pods, key=lambda pod: -(pod["spec"].get("priority") or 0))[:minimum]
+    requests = summed(effective_requests(pod["spec"]) for pod in first)
+    spec: Manifest = {
+        "minMember": minimum,
+        "minResources": {name: quantity_of(name, amount) for name, amount in requests.items()},
+    }
+    if qualified_kind(job) == _VOLCANO_JOB:
+        own = Section(job).at("spec")
+        spec["queue"], spec["priorityClassName"] = own.text("queue"), own.text("priorityClassName")
+        spec["minTaskMember"] = {
+            task.text("name") or f"default{index}": task.number("minAvailable", task.number("replicas", 0))
+            for index, task in enumerate(own.each("tasks"))
+        }
+        spec["networkTopology"] = own.at("networkTopology").fields
+    else:
+        pod = Section(pods[0])
+        notes = pod.at("metadata", "annotations")
+        spec["queue"] = notes.text("scheduling.volcano.sh/queue-name")
+        spec["priorityClassName"] = pod.at("spec").text("priorityClassName")
+        mode, tier = (notes.text(f"volcano.sh/network-topology-{each}") for each in ("mode", "highest-tier"))
+        if mode or tier:
+            highest = int(tier) if tier.isascii() and tier.isdecimal() else 1
+            spec["networkTopology"] = {"mode": mode.lower() or "hard", "highestTierAllowed": highest}
+    return _group(VOLCANO_POD_GROUP, job, spec, {})
+
+
+def _of_kai(job: Mapping[str, Any], pod: Manifest, minimum: int, classes: Container[str]) -> Manifest:
+    """The labels of the job go before those of its Pod."""
+    of_job, of_pod = (Section(each).at("metadata", "labels") for each in (job, pod))
+    notes = Section(job).at("metadata", "annotations")
+
+    def label(name: str) -> str:
+        return of_job.text(name) or of_pod.text(name)
+
+    project = label("project") and "-".join(filter(None, (label("project"), of_pod.text(NODE_POOL))))
+    asked = label("priorityClassName") or Section(pod).at("spec").text("priorityClassName")
+    topology = {
+        "topology": notes.text("kai.scheduler/topology"),
+        "requiredTopologyLevel": notes.text(KAI_PLACEMENT),
+    }
+    spec = {
+        "minMember": minimum,
+        "queue": label("kai.scheduler/queue") or project or "default-queue",
+        "priorityClassName": asked if asked in classes else _KAI_PRIORITIES.get(job["kind"], "train"),
+        "preemptibility": label("kai.scheduler/preemptibility"),
+        "topologyConstraint": {name: value for name, value in topology.items() if value},
+    }
+    return _group(KAI_POD_GROUP, job, spec, {NODE_POOL: label(NODE_POOL)} if label(NODE_POOL) else {})
+
+
+def _group(declared: ReadKind, job: Mapping[str, Any], spec: Manifest, labels: Mapping[str, str]) -> Manifest:
+    kind, own = declared.kind, job["metadata"]
+    metadata = {
+        "name": f"{own['name'][:200]}-{own['uid']}",
+        "namespace": own["namespace"],
+        "uid": f"{own['uid']}.podgroup",
+        "labels": labels,
+        "ownerReferences": [owner_reference(job, own["uid"])],
+    }
+    set_fields = {name: value for name, value in spec.items() if value}
+    return {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, "spec": set_fields}
+
+
+def _annotated(pod: Manifest, name: str, value: str) -> Manifest:
+    annotations = {**(pod["metadata"].get("annotations") or {}), name: value}
+    return {**pod, "metadata": {**pod["metadata"], "annotations": annotations}}

@@ -1,0 +1,114 @@
+"""What Kueue's webhooks do to a new job or Pod, and the Workload that it makes for Pods without a job.
+
+Source: Kueue 0.19, ApplyDefaultLocalQueue, the Pod webhook, and the default configuration of its manager.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.state import State
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
+from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
+from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
+from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
+
+Manifest = dict[str, Any]
+
+DEFAULT_QUEUE: Final = "default"
+GROUP_NAME: Final = "kueue.x-k8s.io/pod-group-name"
+_GROUP_SIZE: Final = "kueue.x-k8s.io/pod-group-total-count"
+_UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
+_MANAGED_KINDS: Final = frozenset(
+    """AppWrapper.workload.codeflare.dev Deployment.apps Job.batch JobSet.jobset.x-k8s.io
+    LeaderWorkerSet.leaderworkerset.x-k8s.io MPIJob.kubeflow.org Pod RayCluster.ray.io RayJob.ray.io
+    RayService.ray.io StatefulSet.apps TrainJob.trainer.kubeflow.org""".split()
+)
+
+
+def queue_of(manifest: Mapping[str, Any]) -> str:
+    return Section(manifest).at("metadata", "labels").text(QUEUE_LABEL)
+
+
+def has_default_queue(state: State, namespace: str) -> bool:
+    queues = state.read_objects.get(LOCAL_QUEUE.name, {})
+    return namespace not in _UNMANAGED_NAMESPACES and f"{namespace}/{DEFAULT_QUEUE}" in queues
+
+
+def is_managed_kind(manifest: Mapping[str, Any]) -> bool:
+    """Whether Kueue manages its kind by default. Its Configuration can add kinds, and is not read."""
+    return qualified_kind(manifest) in _MANAGED_KINDS
+
+
+def in_default_queue(state: State, manifest: Mapping[str, Any]) -> Manifest | None:
+    """A new object with the label that the webhook gives it; None if it gets none."""
+    metadata = manifest["metadata"]
+    if queue_of(manifest) or metadata.get("ownerReferences") or not is_managed_kind(manifest):
+        return None
+    if not has_default_queue(state, metadata["namespace"]):
+        return None
+    return _labelled(manifest, QUEUE_LABEL, DEFAULT_QUEUE)
+
+
+def gated(pod: Mapping[str, Any]) -> Manifest:
+    """A Pod that names a queue, as the webhook leaves it."""
+    gates = [*(pod["spec"].get("schedulingGates") or ()), {"name": "kueue.x-k8s.io/admission"}]
+    return _labelled(
+        {**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, "kueue.x-k8s.io/managed", "true"
+    )
+
+
+def group_of(pod: Mapping[str, Any]) -> str:
+    """The name of its group of Pods; empty if it has a Workload of its own."""
+    metadata = Section(pod).at("metadata")
+    return metadata.at("annotations").text(GROUP_NAME) or metadata.at("labels").text(GROUP_NAME)
+
+
+def workload_for(state: State, pods: Sequence[Mapping[str, Any]], now: int) -> Manifest | None:
+    """That of a Pod or of one group of Pods, which is the newest in its queue. None until all Pods exist.
+
+    Raises ValueError if its WorkloadPriorityClass is not known.
+    """
+    first, own = pods[0], pods[0]["metadata"]
+    size = Section(first).at("metadata", "annotations").text(_GROUP_SIZE)
+    if group_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
+        return None
+    priority, priorities = first["spec"].get("priority") or 0, kueue_reading(state).priorities
+    if named := Section(first).at("metadata", "labels").text(PRIORITY_LABEL):
+        if named not in priorities:
+            raise ValueError(f"its WorkloadPriorityClass {named} does not exist or was not read")
+        priority = priorities[named]
+    alike: dict[bytes, list[Mapping[str, Any]]] = {}
+    for pod in pods:
+        alike.setdefault(canonical(pod["spec"]), []).append(pod)
+    sets = [
+        {
+            "name": f"role-{index}" if index else "main",
+            "count": len(some),
+            "template": {"spec": some[0]["spec"]},
+        }
+        for index, some in enumerate(alike.values())
+    ]
+    metadata = {
+        "name": group_of(first) or f"pod-{own['name'][:240]}",
+        "namespace": own["namespace"],
+        "uid": f"{own['uid']}.workload",
+        "creationTimestamp": rfc3339(now + SECOND),  # it has whole seconds
+        "ownerReferences": [owner_reference(pod, pod["metadata"]["uid"]) for pod in pods],
+    }
+    kind, spec = KUEUE_WORKLOAD.kind, {"queueName": queue_of(first), "priority": priority, "podSets": sets}
+    status = {"conditions": [{"type": "QuotaReserved", "status": "False", "reason": "Pending"}]}
+    return {
+        "apiVersion": kind.api_version,
+        "kind": kind.name,
+        "metadata": metadata,
+        "spec": spec,
+        "status": status,
+    }
+
+
+def _labelled(manifest: Mapping[str, Any], key: str, value: str) -> Manifest:
+    labels = {**(manifest["metadata"].get("labels") or {}), key: value}
+    return {**manifest, "metadata": {**manifest["metadata"], "labels": labels}}

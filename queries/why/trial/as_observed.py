@@ -1,0 +1,71 @@
+"""Objects that would be made, as the events that a recorder would write when it sees them.
+
+So a planned Pod finds its gang by the code by which a real one does.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from msgspec import Raw, json
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.state import State
+from ganger.live.observing.observer import Observation, Observer
+from ganger.queries.why.trial.trial import Trial
+
+
+def as_observed(
+    trial: Trial, objects: Iterable[Mapping[str, Any]], known: Iterable[Mapping[str, Any]] = ()
+) -> list[ev.Payload]:
+    """The events for `objects` on `trial`, which does not change. `known` are jobs that it has already.
+
+    Raises BadRequest for an object that a recorder would not understand.
+    """
+    state = trial.state
+    observer = Observer(schedules=lambda: state.schedules)
+
+    def told(manifest: Mapping[str, Any]) -> Iterator[ev.Payload]:
+        group, _, version = str(manifest["apiVersion"]).rpartition("/")
+        seen = Observation("ADDED", group, manifest["kind"], dict(manifest), version=version)
+        return observer.observe(seen, trial.now)
+
+    for job in known:
+        list(told(job))
+    payloads = [payload for manifest in objects for payload in told(manifest)]
+    for payload in payloads:
+        if isinstance(payload, ev.NotUnderstood):
+            raise BadRequest(f'{payload.kind} "{payload.key.rpartition("/")[2]}" is invalid: {payload.error}')
+    return [*(_among_existing(state, each) for each in payloads), *_priorities(trial, payloads)]
+
+
+def _among_existing(state: State, payload: ev.Payload) -> ev.Payload:
+    """The observer has not seen the objects of `state`, so it takes each as new."""
+    if isinstance(payload, ev.PodAdded) and payload.key in state.pods:
+        return ev.PodUpdated(key=payload.key, group=payload.group, object=payload.object)
+    if not isinstance(payload, ev.Added | ev.Updated) or not isinstance(payload.object, Raw):
+        return payload
+    kind = ev.kind_of(payload)
+    if (group := state.group_of(f"{kind}/{payload.key}") if kind.endswith("PodGroup") else None) is None:
+        return payload
+    manifest = json.decode(payload.object)
+    manifest["metadata"]["uid"] = group.uid
+    fields: dict[str, Any] = {"key": payload.key, "object": Raw(canonical(manifest))}
+    return ev.PAYLOADS[f"{kind}Updated"](**fields)
+
+
+def _priorities(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload]:
+    """A gang of another system that has had no Pods gets the priority of its highest new Pod."""
+    state, highest = trial.state, dict[str, int]()
+    made = {each.key for each in payloads if isinstance(each, ev.PodGroupAdded)}
+    for each in payloads:
+        if isinstance(each, ev.PodAdded) and each.group in state.groups and each.group not in made:
+            priority = json.decode(each.object)["spec"].get("priority") or 0
+            highest[each.group] = max(priority, highest.get(each.group, priority))
+    for key, priority in highest.items():
+        group = state.groups[key]
+        if group.foreign and group.priority != priority and not state.members_of(key).created:
+            manifest = trial.manifest_at(group.manifest)
+            body = {**manifest, "spec": {**manifest["spec"], "priority": priority}}
+            yield ev.PodGroupUpdated(key=key, object=Raw(canonical(body)))

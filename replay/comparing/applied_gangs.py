@@ -1,0 +1,37 @@
+"""Applies the PodGroup of another system to a fork."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from ganger.domain.kube.kinds import Kind
+from ganger.live.foreign.kueue import Kueue
+from ganger.live.foreign.registry import adapter_for
+from ganger.live.jobs.pods_of_jobs import name_in
+from ganger.queries.why.trial.as_observed import as_observed
+from ganger.queries.why.trial.trial import Trial
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import USER, Cluster
+
+
+def is_gang(manifest: Mapping[str, Any]) -> bool:
+    """Whether it is the PodGroup of Volcano, KAI or scheduler-plugins."""
+    adapter = adapter_for(str(manifest.get("apiVersion")).rpartition("/")[0], str(manifest.get("kind")))
+    return adapter is not None and not isinstance(adapter, Kueue)
+
+
+def apply_gang(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcome:
+    """A PodGroup that exists keeps its uid and its status. Raises BadRequest if `manifest` is invalid."""
+    group, _, version = manifest["apiVersion"].rpartition("/")
+    kind = Kind(name=manifest["kind"], group=group, versions=(version,), plural="podgroups")
+    name, state = name_in(manifest), cluster.state
+    namespace = manifest["metadata"].get("namespace") or "default"
+    key, trial = f"{namespace}/{name}", Trial(cluster, state, cluster.clock.now())
+    known, read = (
+        state.groups.get(key) or state.composites.get(key),
+        state.read_objects.get(kind.qualified, {}),
+    )
+    metadata = {"name": name, "namespace": namespace, "uid": trial.new_uid() if known is None else known.uid}
+    status = read[key].manifest.get("status") if key in read else None
+    wanted = {**manifest, "metadata": {**manifest["metadata"], **metadata}, "status": status or {}}
+    cluster.append(as_observed(trial, [wanted]), actor=USER)
+    return RequestOutcome(kind, key, "created" if known is None else "configured", manifest)
