@@ -4,6 +4,7 @@ from typing import Final
 
 from ganger.live.jobs.reader import JobReader
 from ganger.live.jobs.readers import (
+    app_wrapper,
     apps,
     argo,
     batch,
@@ -16,7 +17,7 @@ from ganger.live.jobs.readers import (
 )
 from ganger.live.jobs.readers.general import GeneralReader, general_kind
 
-READERS: Final[tuple[JobReader, ...]] = (
+_WRAPPABLE: Final[tuple[JobReader, ...]] = (
     batch.BatchJobReader(),
     batch.CronJobReader(),
     apps.DeploymentReader(),
@@ -35,9 +36,13 @@ READERS: Final[tuple[JobReader, ...]] = (
     ray.RayClusterReader(),
     spark.SparkApplicationReader(),
     volcano.VolcanoJobReader(),
+)
+
+READERS: Final[tuple[JobReader, ...]] = (
+    *_WRAPPABLE,
     argo.WorkflowReader(argo.WORKFLOW, "workflow-controller"),
-    GeneralReader(general_kind("RayService", "ray.io", "v1"), "kuberay-operator"),
-    GeneralReader(general_kind("AppWrapper", "workload.codeflare.dev", "v1beta2"), "appwrapper-controller"),
+    ray.RayServiceReader(),
+    app_wrapper.AppWrapperReader(_WRAPPABLE),
 )
 
 

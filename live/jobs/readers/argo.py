@@ -50,6 +50,7 @@ class WorkflowReader(GeneralReader):
     """Its conditions say nothing of its start. A Pod that is refused shows only in the status of its step."""
 
     can_be_queued = False
+    unknown_pods = "the Pods of its steps were not checked"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         held = sections_of(manifest)[2].at("synchronization")

@@ -5,7 +5,7 @@ It cannot know how many Pods a job wants, unless the job has made objects of kin
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
@@ -44,6 +44,8 @@ def general_kind(name: str, group: str, version: str = "") -> ReadKind:
 
 
 class GeneralReader(JobReader):
+    unknown_pods: ClassVar[str] = "ganger does not know which Pods its controller will make"
+
     def __init__(self, declared: ReadKind, controller: str = "its controller") -> None:
         self.declared, self.controller = declared, controller
 
@@ -64,7 +66,12 @@ class GeneralReader(JobReader):
             succeeded=None if failed else succeeded,
             failed=failed,
             operator_status=word,
+            unchecked=(self.unknown_pods,),
         )
+
+    def is_new(self, manifest: Mapping[str, Any]) -> bool:
+        """Whether its status shows that it has made nothing, not even a child that was not read."""
+        return False
 
     def _word(self, status: Section) -> OperatorStatus | None:
         """A condition that tells of a fault; else one which says that the job is not ready."""
@@ -84,6 +91,9 @@ class GeneralReader(JobReader):
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         """What its children lack. That they lack nothing counts only while they have all its active Pods."""
+        is_known = facts.roles and all(role.template for role in facts.roles)
+        if is_known and not children and self.is_new(manifest):
+            return super().missing(manifest, facts, pods, children)
         lacking = [role._replace(path=()) for child in children for role in child.missing or ()]
         counted = sum(is_active(pod) for child in children if child.missing is not None for pod in child.pods)
         return lacking if lacking or 0 < counted == sum(map(is_active, pods)) else None

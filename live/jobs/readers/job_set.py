@@ -67,11 +67,13 @@ class JobSetReader(JobReader):
             each.text("name"): each.number("replicas", 1) - succeeded.get(each.text("name"), 0)
             for each in replicated
         }
-        roles, begun = [], 0
+        roles, unchecked, begun = [], [], 0
         for each in replicated:
             role, job = each.text("name"), each.at("template", "spec")
             awaited = (one.text("name") for one in each.each("dependsOn") if one.text("status") == "Complete")
             jobs = 0 if any(left.get(one, 0) > 0 for one in awaited) else max(0, left[role])
+            if jobs < left[role] and pods_at_once(job):
+                unchecked.append(f"its replicated job {role} begins later (dependsOn), and was not checked")
             begun += jobs + succeeded.get(role, 0)
             pods = job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
             if topology := _exclusive_topology(Section(manifest), each):
@@ -95,6 +97,7 @@ class JobSetReader(JobReader):
             order=_order(Section(manifest), replicated),
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
             makes={"Job.batch": begun},
+            unchecked=tuple(unchecked),
         )
 
     def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:

@@ -136,6 +136,7 @@ class TrainJobReader(JobReader):
             succeeded=status.condition(self.controller, "Complete"),
             failed=status.condition(self.controller, "Failed"),
             manager=spec.manager("trainer.kubeflow.org/trainjob-controller"),
+            unchecked=("the templates of its Pods are in its runtime, which was not read",),
         )
 
     def missing(

@@ -1,4 +1,4 @@
-"""RayCluster and RayJob. Source: KubeRay, ray.io/v1."""
+"""RayCluster, RayJob and RayService. Source: KubeRay, ray.io/v1."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -19,7 +19,8 @@ from ganger.live.jobs.reader import (
     is_active,
     unfilled,
 )
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.live.jobs.readers.general import GeneralReader, general_kind
+from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
 from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
@@ -36,6 +37,7 @@ _CLUSTER_SPEC: Final = fields(
     ),
 )
 
+_ON_OTHER_CLUSTER: Final = "it has no rayClusterSpec, and the RayCluster that it selects was not checked"
 _SUBMITTER: Final = "submitter"
 _AFTER_CLUSTER: Final = Order("the submitter is created when the RayCluster is ready", (_SUBMITTER,))
 
@@ -104,6 +106,17 @@ def _roles_of_job(spec: Section, status: Section) -> tuple[PodRole, ...]:
     return head, *workers, PodRole(_SUBMITTER, 1, {"spec": default})
 
 
+def _unchecked(spec: Section) -> tuple[str, ...]:
+    """The groups of a cluster that have no Pod until the autoscaler adds one."""
+    groups = spec.each("workerGroupSpecs") if spec.if_true("enableInTreeAutoscaling") else ()
+    return tuple(
+        f"its worker group {each.text('groupName')} gets Pods only from the autoscaler, and was not checked"
+        for each in groups
+        if not (each.number("replicas", 0) or each.number("minReplicas", 0) or each.if_true("suspend"))
+        and not each.if_zero("maxReplicas")
+    )
+
+
 def _least_pods(spec: Section) -> int:
     """The head, and the workers below which no autoscaler goes."""
     groups = (each for each in spec.each("workerGroupSpecs") if not each.if_true("suspend"))
@@ -151,7 +164,36 @@ class RayClusterReader(JobReader):
             suspended=spec.if_true("suspend"),
             manager=spec.manager(_OPERATOR),
             is_autoscaled=bool(spec.if_true("enableInTreeAutoscaling")),
+            unchecked=_unchecked(spec),
         )
+
+
+class RayServiceReader(GeneralReader):
+    """Until it has made a RayCluster, it wants the Pods of `rayClusterConfig`."""
+
+    def __init__(self) -> None:
+        kept = fields(
+            spec=fields("suspend", rayClusterConfig=_CLUSTER_SPEC),
+            status=fields("serviceStatus", conditions=CONDITIONS),
+        )
+        super().__init__(general_kind("RayService", "ray.io", "v1")._replace(kept=kept), "kuberay-operator")
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        """Kueue suspends `rayClusterConfig`. Later, only the RayCluster says whether it is suspended."""
+        general, cluster = super().facts(manifest), Section(manifest).at("spec", "rayClusterConfig")
+        if not cluster.fields:
+            return general
+        return general._replace(
+            roles=_roles(cluster, {}),
+            suspended=general.suspended or (cluster.if_true("suspend") if self.is_new(manifest) else ()),
+            is_autoscaled=bool(cluster.if_true("enableInTreeAutoscaling")),
+            makes={"RayCluster.ray.io": 1},
+            unchecked=_unchecked(cluster),
+        )
+
+    def is_new(self, manifest: Mapping[str, Any]) -> bool:
+        status = sections_of(manifest)[2]
+        return not (status.each("conditions") or status.text("serviceStatus"))
 
 
 class RayJobReader(JobReader):
@@ -197,6 +239,7 @@ class RayJobReader(JobReader):
             failed=said if has_failed else None,
             deadline=None if suspended else spec.deadline(status.time("startTime")),
             manager=spec.manager(_OPERATOR),
+            unchecked=_unchecked(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
         )
 
     def missing(

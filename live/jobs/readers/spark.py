@@ -1,7 +1,6 @@
 """SparkApplication. Sources: sparkoperator.k8s.io/v1beta2, and Spark's "Running on Kubernetes".
 
 Spark composes the Pods. Their templates here have the requests and the placement that its fields give them.
-`sparkConf` can have secrets, so it is not read.
 """
 
 import re
@@ -12,6 +11,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.owners import SPARK_NAME
 from ganger.live.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
+from ganger.live.jobs.readers.spark_conf import SPARK_CONF, UNREAD, unread_properties, with_spark_conf
 from ganger.live.read_kinds.declaration import ReadKind, Value, fields
 from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
 
@@ -48,6 +48,7 @@ class SparkApplicationReader(JobReader):
             short=("sparkapp",),
         ),
         fields(
+            UNREAD,
             spec=fields(
                 "type suspend memoryOverheadFactor",
                 "batchScheduler",
@@ -56,21 +57,24 @@ class SparkApplicationReader(JobReader):
                 dynamicAllocation=fields("enabled initialExecutors minExecutors"),
                 restartPolicy=fields("type onFailureRetries onSubmissionFailureRetries"),
                 nodeSelector=Value.LABELS,
+                sparkConf=SPARK_CONF,
             ),
             status=fields(
                 "terminationTime executionAttempts submissionAttempts",
                 applicationState=fields("state", errorMessage=Value.TEXT),
             ),
         ),
+        derive=unread_properties,
     )
     controller = "spark-operator"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """With dynamic allocation, Spark lets executors go down to their minimum.
 
-        The operator leaves `instances` empty only if `sparkConf` decides, so their number is not known then.
+        An older log lacks `sparkConf`. So without `instances`, the number of running executors is not known.
         """
         name, spec, status = sections_of(manifest)
+        spec = with_spark_conf(spec)
         dynamic, application = spec.at("dynamicAllocation"), status.at("applicationState")
         state, minimum = application.text("state"), None
         executors = spec.at("executor").number("instances", 0 if dynamic.if_true("enabled") else 1)
@@ -83,6 +87,11 @@ class SparkApplicationReader(JobReader):
         said = status.quoted(self.controller, state, application.text("errorMessage"), "terminationTime")
         is_retried = _is_retried(state, spec.at("restartPolicy"), status)
         retry = f"its state is {state}, and by its restartPolicy it is submitted again"
+        unchecked = []
+        if dynamic.if_true("enabled") and not executors:
+            unchecked.append("its executors are created on demand (dynamic allocation), and were not checked")
+        if isinstance(unread := manifest.get(UNREAD), list):
+            unchecked += (f"{each} in its sparkConf was not checked" for each in unread)
         return JobFacts(
             (_role(name, spec, "driver", 1), _role(name, spec, "executor", executors)),
             minimum,
@@ -91,6 +100,7 @@ class SparkApplicationReader(JobReader):
             failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried else None,
             order=Order("the driver creates the executors when it runs", ("executor",)),
             operator_status=OperatorStatus(Progress.WAITS, retry, said) if is_retried else None,
+            unchecked=tuple(unchecked),
         )
 
 
