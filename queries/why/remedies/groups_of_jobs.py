@@ -49,7 +49,7 @@ def _source_of(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
         return None
     manifest = case.trial().manifest_at(group.manifest)
     namespace, owners = manifest["metadata"]["namespace"], manifest["metadata"].get("ownerReferences") or ()
-    owner = next((each for each in owners if each.get("controller")), {})
+    owner: Manifest = next((each for each in owners if each.get("controller")), {})
     made_from = manifest["spec"].get("workloadRef")
     if not made_from or (owner.get("apiVersion"), owner.get("kind")) != ("batch/v1", _JOB.kind.name):
         return None
