@@ -15,7 +15,6 @@ from ganger.live.jobs.manifests import Section, sections_of
 from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
 from ganger.live.jobs.readers.general import GeneralReader, general_kind
 from ganger.live.read_kinds.declaration import Fields, ReadKind, Value, fields
-from ganger.live.read_kinds.keeping import only
 
 _WRAPPED: Final = "wrapped"
 _LABEL: Final = "workload.codeflare.dev/appwrapper"
@@ -112,6 +111,8 @@ class AppWrapperReader(GeneralReader):
         return {_WRAPPED: list(map(self._entry, components))} if isinstance(components, list) else {}
 
     def _entry(self, component: Any) -> dict[str, Any]:
+        from ganger.live.read_kinds.keeping import only  # slow to load, and seldom needed here
+
         template, kind = _at(component, ".template"), _at(component, ".template.kind")
         group = str(_at(template, ".apiVersion")).rpartition("/")[0]
         if (reader := self._readers.get(f"{kind}.{group}")) is not None:

@@ -1,11 +1,13 @@
 """The Pods that a new job will make: those of what it wraps, and those that are not checked."""
 
 import json
+from io import BytesIO
 
 import pytest
 
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.keeping import picked
+from ganger.replay.exporting.redact import redact_log
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod, replicated, subject
 from support.questions.asking import answer, case_of, codes
 from support.questions.creating import spec_of, thing
@@ -160,3 +162,15 @@ def test_secrets_of_components_and_of_spark_conf_are_not_kept():
         kept = picked(declared, top).body
         assert b"hunter2" not in kept
         assert picked(declared, json.loads(kept)).body == kept
+
+
+def test_redaction_hides_the_names_in_a_wrapper_and_keeps_its_pods():
+    acme = {"spec": spec_of({"cpu": "1"}, nodeSelector={"acme.com/pool": "acme"})}
+    other = thing("AcmeRun", "acme", api="acme.com/v1")
+    top = wrapper(batch_job("acme", template=acme, parallelism=3), thing("Pod", "acme", **acme), other)
+    file = BytesIO()
+    with case_of([NODE, top], subject(top)) as case:
+        redact_log(case.cluster.log, file, codes={}, spool=BytesIO)
+    assert b"acme" not in file.getvalue().lower()
+    (line,) = (each for each in file.getvalue().splitlines() if b'"wrapped"' in each)
+    assert (b'"parallelism":3' in line, line.count(b'"cpu":"1"')) == (True, 2)
