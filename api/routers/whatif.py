@@ -20,6 +20,7 @@ from ganger.queries.times.moments import span_of
 from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.deleted_jobs import delete_any, kind_to_delete
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
+from ganger.replay.comparing.unknown_kinds import is_unknown_job, unknown_jobs
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -96,7 +97,9 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
             outcomes.append(fork.configure(question.configuration))
         kinds = [(kind_to_delete(each.kind), each) for each in question.delete]
         outcomes += delete_any(fork, [(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds])
-        return outcomes + apply_any(fork, as_wanted(question.apply))
+        return outcomes + apply_any(
+            fork, as_wanted(each for each in question.apply if not is_unknown_job(each))
+        )
 
     return whatif(
         cluster,
@@ -110,6 +113,7 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
             [NodesLike(each.count, each.like) for each in question.add_nodes], question.cordon, question.drain
         ),
         all_waiting=question.all_waiting,
+        unknown=unknown_jobs(question.apply),
     )
 
 

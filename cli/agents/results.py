@@ -210,6 +210,8 @@ class ToolSubmission(ToolData):
     starts: bool | None = Field(description="Null if ganger cannot tell; `notJudged` says why.")
     not_judged: str = ""
     findings: list[ToolFinding] = []
+    assumed: list[str] = []
+    would_help: list[ToolRemedy] = []
 
 
 class ToolEffect(ToolData):

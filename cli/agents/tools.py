@@ -21,8 +21,8 @@ from ganger.cli.source.job_names import hint_of_others, naming
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
 from ganger.queries.report.summary import summary_of
 from ganger.queries.report.totals import ALL_GROUPINGS, GroupBy
-from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
+from ganger.replay.comparing.unknown_kinds import is_kept_whole
 
 MOST_KB: Final = 8
 _BYTES_PER_KB: Final = 900
@@ -169,7 +169,9 @@ class Tools:
         with self._source.asked() as asked:
             target, about = self._target(name or "", namespace), None
             pasted = (
-                read_manifests([PastedText("manifests", manifests)], also=declared_for) if manifests else None
+                read_manifests([PastedText("manifests", manifests)], also=is_kept_whole)
+                if manifests
+                else None
             )
             if name and not is_among(target, pasted or ()):
                 with naming(asked.questions, target, at) as found_as:

@@ -15,6 +15,7 @@ from ganger.queries.quota.listing import QuotaQueue
 from ganger.queries.story.items import StoryItem
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.queries.why.answer.headline import (
+    distinct_remedies,
     headline_of,
     is_in_doubt,
     pod_counts,
@@ -25,6 +26,7 @@ from ganger.queries.why.answer.headline import (
     why_no_help,
 )
 from ganger.replay.comparing.affected_jobs import JobDifference
+from ganger.replay.comparing.start_gate import about_others
 from ganger.replay.comparing.whatif import WhatIf
 
 Fields = dict[str, Any]
@@ -87,7 +89,7 @@ def whatif_view(found: WhatIf, about: Explanation | None) -> Fields:
     """`about` is the job of interest as it is without the change."""
     said = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
     affected = []
-    for job in found.jobs:
+    for job in about_others(found).jobs:
         message = next(filter(None, map(said.get, job.entities)), None)
         affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
     return {
@@ -96,8 +98,10 @@ def whatif_view(found: WhatIf, about: Explanation | None) -> Fields:
         "about": "" if about is None else _fate(found, about),
         "changes": found.changes,
         "warnings": warnings_of(found, quoting=False),
-        "submitted": found.submitted,
-        "admissions": [line.strip() for line in admission_lines(found)],
+        "submitted": [
+            {**asdict(job), "would_help": distinct_remedies(job.would_help)} for job in found.submitted
+        ],
+        "admissions": [line.strip() for line in admission_lines(found, found.admissions)],
         "affected": affected,
         "still_waiting": found.waiting_by_cause,
     }

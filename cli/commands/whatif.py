@@ -12,8 +12,9 @@ from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.queries.times.moments import span_of
-from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
+from ganger.replay.comparing.start_gate import all_start, without_guesses
+from ganger.replay.comparing.unknown_kinds import is_kept_whole
 from ganger.replay.comparing.whatif import DEADLINE_S
 
 
@@ -50,6 +51,11 @@ def _read_span(context: click.Context, parameter: click.Parameter, text: str | N
 @click.option("--add-nodes", metavar="N", type=int, multiple=True, help="Add N nodes; can be repeated.")
 @click.option("--like", metavar="NODE", multiple=True, help="The node to copy, once for each --add-nodes.")
 @click.option("--all-waiting", is_flag=True, help="List all jobs that still wait, not five causes.")
+@click.option(
+    "--require-start",
+    is_flag=True,
+    help="Exit with 0 if all submitted jobs would start, 1 if one would not, 2 if ganger cannot tell.",
+)
 @options.namespace_option
 @click.option(
     "--for",
@@ -83,6 +89,7 @@ def command(
     add_nodes: tuple[int, ...],
     like: tuple[str, ...],
     all_waiting: bool,
+    require_start: bool,
     namespace: str,
     span: str | None,
     deadline: float,
@@ -95,8 +102,10 @@ def command(
     ganger copies the cluster twice as of --at, applies the change to one copy, and simulates both until
     nothing more happens. Later requests in the log are repeated in both. The log does not change. For a
     job among the manifests, it says whether that would start. Exit code 0: no job is affected; 1: some are.
+    With --require-start, 0: all submitted jobs would start; 1: one would not; 2: ganger cannot tell, or found
+    no job.
     """
-    from ganger.cli.text.whatif import render_whatif
+    from ganger.cli.text.whatif import NO_JOB, render_whatif
 
     if save is not None and server is None and settings.observed is not None:
         raise click.UsageError("--save needs a cluster of the store: use `ganger log import` first")
@@ -109,17 +118,23 @@ def command(
     )
     with open_questions(settings, server, writable=save is not None) as questions:
         found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
+    if require_start:
+        found = without_guesses(found)
     for sentence in out_of_date(found.not_watched):
         note(sentence)
     if output == "json":
         print_json(found)
+        if require_start and not found.submitted:
+            note(NO_JOB)
     else:
-        print_text(render_whatif(found, all_waiting=all_waiting))
+        print_text(render_whatif(found, all_waiting=all_waiting, needs_job=require_start))
     if save is not None:
         commands = (
             "queue, why, history, replay" if server is None else f"queue, why, history --server {server}"
         )
         note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
+    if require_start:
+        return {True: 0, False: 1, None: 2}[all_start(found.submitted)]
     return 0 if found.same else 1
 
 
@@ -136,7 +151,7 @@ def _applied(files: tuple[str, ...], *, recursive: bool) -> Manifests:
         for name in names
     )
     hint = "" if has_source else "but -f applies it as a change to another one. To ask about it, use --from"
-    return read_manifests(files, recursive=recursive, also=declared_for, if_saved_cluster=hint)
+    return read_manifests(files, recursive=recursive, also=is_kept_whole, if_saved_cluster=hint)
 
 
 def _targets(

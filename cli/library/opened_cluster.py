@@ -23,8 +23,8 @@ from ganger.queries.report.totals import GroupBy, Report, grouping_fault
 from ganger.queries.story.items import StoryPage
 from ganger.queries.times.moments import span_of
 from ganger.queries.why.answer.explanation import LEVELS, Explanation
-from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.deleted_jobs import kind_to_delete
+from ganger.replay.comparing.unknown_kinds import is_kept_whole
 from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
 from ganger.worker.listed_cluster import ListedCluster
@@ -137,7 +137,7 @@ class OpenedCluster:
                 namespace=home,
                 config=None if config is None else read_configuration(config),
                 delete=parse_named(deleted, home, kind_to_delete) if deleted else (),
-                apply=read_manifests(applied, also=declared_for) if applied else None,
+                apply=read_manifests(applied, also=is_kept_whole) if applied else None,
                 nodes=node_changes(list(added.values()), list(added), several(cordon), several(drain)),
             )
             return questions.whatif(Simulation(changes, moment_text(at, "at"), _span_text(span), deadline))

@@ -13,6 +13,8 @@ from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.deleted_jobs import delete_any
 from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
+from ganger.replay.comparing.submitted_jobs import SubmittedJob
+from ganger.replay.comparing.unknown_kinds import is_unknown_job, unknown_jobs
 from ganger.replay.comparing.whatif import DEADLINE_S, as_wanted
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -37,6 +39,15 @@ class AskedChanges:
                 metadata["namespace"] = self.namespace
         return manifests
 
+    @property
+    def unknown(self) -> list[SubmittedJob]:
+        """The jobs of unknown kinds, which `make` leaves out. Raises CannotDo for one without a name."""
+        if self.apply is None:
+            return []
+        with naming_the_place(self.apply):
+            unknown_jobs(self.apply)  # `manifests` does not know the place of each
+        return unknown_jobs(self.manifests)
+
     def make(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
         manifest."""
@@ -48,7 +59,7 @@ class AskedChanges:
         outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with naming_the_place(self.apply):
-                outcomes += apply_any(cluster, self.manifests)
+                outcomes += apply_any(cluster, [each for each in self.manifests if not is_unknown_job(each)])
         return outcomes
 
 

@@ -115,6 +115,7 @@ class LocalQuestions:
             save=asked.save,
             nodes=asked.changes.nodes,
             all_waiting=asked.all_waiting,
+            unknown=asked.changes.unknown,
         )
 
     def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":

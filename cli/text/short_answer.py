@@ -106,13 +106,13 @@ def add_remedies(
     The first remedy is always there. If it `must_fit` and does not, it lacks its commands.
     """
     remedies, shown = remedies_of(answer), 0
-    policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in _remedy(each)]
+    policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in remedy_lines(each)]
     first_to_stop = next((each for each in remedies if each.loses), None)  # it names who has the room
     limit = _limit_of_search(answer, is_whole=is_whole)
     for remedy in remedies:
         if shown and remedy.kind == USE_POLICY:
             continue
-        lines = list(_remedy(remedy))
+        lines = list(remedy_lines(remedy))
         length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + len(limit)
         length += len(policy) if shown else 0
         is_spare = shown >= _MOST_REMEDIES and remedy is not first_to_stop
@@ -141,7 +141,7 @@ def _limit_of_search(answer: Explanation, *, is_whole: bool) -> list[str]:
     return ["the search for more reached its limit; --deadline extends it", *named]
 
 
-def _remedy(remedy: HelpfulChange) -> Iterable[str]:
+def remedy_lines(remedy: HelpfulChange) -> Iterable[str]:
     yield from wrapped(f"{remedy.change} ({result_of(remedy)})", _WIDTH)
     yield from (f"  {each}" for each in remedy.commands)
 

@@ -2,16 +2,14 @@
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from itertools import groupby
-from operator import itemgetter
 
 from msgspec.structs import replace
 from rich.text import Text
 
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
+from ganger.cli.text.submitted_jobs import add_submitted, verdict_of_all
 from ganger.domain.explaining.figures import VerdictKind
-from ganger.domain.findings.finding import Effect
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
@@ -23,10 +21,13 @@ from ganger.replay.comparing.affected_jobs import JobDifference, OutcomeDifferen
 from ganger.replay.comparing.drain import DrainOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
 from ganger.replay.comparing.held_gangs import HeldOutcome
+from ganger.replay.comparing.start_gate import about_others, admission_of
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.comparing.taint_evictions import TaintEviction
 from ganger.replay.comparing.whatif import ComparedWithLog, WhatIf
 from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome
+
+NO_JOB = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 
 _MOST_WAITING_LINES = 5
 _EFFECTS = {
@@ -39,19 +40,29 @@ _EFFECTS = {
 }
 
 
-def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
-    """`found` as text. With `all_waiting`, each job that still waits is named."""
-    page = TextLines()
-    page.line(summary_of(found))
+def render_whatif(whole: WhatIf, *, all_waiting: bool = False, needs_job: bool = False) -> Text:
+    """`whole` as text. With `all_waiting`, each job that still waits is named.
+
+    If the question `needs_job` and there is none, the first line says so.
+    """
+    page, found = TextLines(), about_others(whole)
+    if needs_job and not whole.submitted:
+        page.line(NO_JOB)
+    if len(whole.submitted) > 1:
+        page.line(verdict_of_all(whole.submitted))
+    for job in whole.submitted:
+        page.gap()
+        add_submitted(page, job, _facts(job, whole))
+    page.gap()
+    if effects := _effects_on_others(found):
+        page.line(effects)
     page.gap()
     page.line(("What if  ", LABEL), listed(found.changes, what="changes") or "no change")
     page.line(("Fork     ", LABEL), _fork(found))
     for line in _log(found.recorded):
         page.line(("Log      ", LABEL), line)
     page.gap()
-    for job in found.submitted:
-        _submitted(page, job)
-    for line in admission_lines(found):
+    for line in admission_lines(whole, found.admissions):
         page.line(line)
     if found.admissions:
         page.gap()
@@ -77,10 +88,10 @@ def render_whatif(found: WhatIf, *, all_waiting: bool = False) -> Text:
     return text
 
 
-def admission_lines(found: WhatIf) -> list[str]:
-    """What Kueue would do."""
+def admission_lines(found: WhatIf, outcomes: Sequence[WorkloadOutcome]) -> list[str]:
+    """What Kueue would do with `outcomes`, which are among the admissions of `found`."""
     jobs = {each.workload: each.job for each in found.admissions if each.job}
-    return [line for outcome in found.admissions for line in _admission(outcome, jobs)]
+    return [line for outcome in outcomes for line in _admission(outcome, jobs)]
 
 
 def warnings_of(found: WhatIf, *, quoting: bool = True) -> list[str]:
@@ -142,22 +153,23 @@ def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Itera
         yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
 
 
-def _submitted(page: TextLines, job: SubmittedJob) -> None:
-    title = f"{job.kind} {job.namespace}/{job.name}"
-    causes = [each for each in job.findings if each.status is not Effect.UNKNOWN]
-    if job.starts is None:
-        page.line(f"Cannot tell whether {title} would start: {job.not_judged}")
-    elif job.starts:
-        page.line(f"{title} would start")
-    else:
-        page.line(f"{title} would not start{f': {causes[0].summary}' if causes else ''}")
-    rows = [("Because", clause) for each in causes[:1] for clause in each.clauses]
-    rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
-    rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
-    for label, lines in groupby(rows, itemgetter(0)):
-        for index, (_, line) in enumerate(lines):
-            page.line((f"  {'' if index else label:13}", LABEL), line)
-    page.gap()
+def _facts(job: SubmittedJob, found: WhatIf) -> Iterator[tuple[str, Cell]]:
+    """What the other lists of `found` say of a submitted job."""
+    admission = admission_of(job, found)
+    if admission is not None and admission.reserved:
+        yield "Kueue", f"it would have {_quota(admission)}"
+    elif admission is not None and admission.reserved is False and not job.cause:
+        yield "Kueue", "it would wait for quota"
+    entities = job.names.union(*(each.entities for each in found.jobs if each.job in job.names))
+    own = [each.changed for each in found.differences if each.entity in entities and each.changed]
+    if own and job.starts is not None:
+        yield "Pods", _course(own[0]) if len(own) == 1 else _pods(own)
+
+
+def _quota(outcome: WorkloadOutcome) -> str:
+    pods = _so_many(sum(outcome.counts.values()), "Pod")
+    flavors = listed(sorted({name for each in outcome.flavors.values() for name in each.values()}))
+    return f"quota of {flavors} in ClusterQueue {outcome.cluster_queue} for {pods}"
 
 
 def _admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[str]:
@@ -172,10 +184,7 @@ def _admission(outcome: WorkloadOutcome, jobs: Mapping[str, str]) -> Iterator[st
     if outcome.reserved is None:
         yield f"Cannot tell whether Kueue would admit {title}: {outcome.because}"
     elif outcome.reserved:
-        pods = sum(outcome.counts.values())
-        flavors = listed(sorted({name for each in outcome.flavors.values() for name in each.values()}))
-        where = f"of {flavors} in ClusterQueue {outcome.cluster_queue}"
-        yield f"{title} would have quota {where} for {pods} {number_of(pods, 'Pod', 'Pods')}"
+        yield f"{title} would have {_quota(outcome)}"
         fits = {True: "It would start", False: "It would not start", None: "Cannot tell whether it starts"}
         yield "  " + ": ".join(filter(None, (fits[outcome.fits], outcome.because)))
     elif not outcome.evicted:
@@ -326,11 +335,14 @@ def _held(gang: HeldOutcome) -> str:
 
 
 def summary_of(found: WhatIf) -> str:
-    """The first line."""
+    """The answer in one line."""
+    verdict = verdict_of_all(found.submitted) if found.submitted else ""
+    return ". ".join(filter(None, (verdict, _effects_on_others(about_others(found)))))
+
+
+def _effects_on_others(found: WhatIf) -> str:
     parts = []
-    if found.submitted:
-        starting = sum(job.starts is True for job in found.submitted)
-        parts.append(f"{starting} of {_so_many(len(found.submitted), 'submitted job')} would start")
+    other = "other " if found.submitted else ""
     drained = [job for job in found.jobs if job.evicted]
     if drained:
         parts.append(f"The drain stops Pods of {_so_many(len(drained), 'job')}{_effects(drained)}")
@@ -340,13 +352,13 @@ def summary_of(found: WhatIf) -> str:
     differ = len(others if found.jobs else found.differences) + sum(gang.affected for gang in found.held)
     compared = (found.compared_jobs or found.compared) + len(found.held)
     if found.admissions:
-        parts.append(f"{_so_many(len(found.admissions), 'Workload')} of Kueue affected")
+        parts.append(f"{_so_many(len(found.admissions), f'{other}Workload')} of Kueue affected")
     elif differ:
-        jobs = _so_many(differ, "other job") if drained else f"{differ} of {compared} jobs"
+        jobs = _so_many(differ, "other job") if drained or other else f"{differ} of {compared} jobs"
         parts.append(f"{jobs} affected{_effects(others)}")
-    elif not drained:
+    elif not drained and all(job.starts is not None for job in found.submitted):
         otherwise = " otherwise" if found.taint_evictions else ""
-        parts.append("No other jobs affected" if found.submitted else f"No jobs affected{otherwise}")
+        parts.append(f"No {other}jobs affected{otherwise}")
     if not found.complete:
         parts.append("The deadline stopped the simulation, so more can follow")
     return ". ".join(parts)

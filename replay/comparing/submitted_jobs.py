@@ -1,7 +1,10 @@
 """What `whatif` says of a job among the manifests of its change."""
 
-from ganger.domain.findings.finding import Effect
+from msgspec.structs import replace
+
+from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
+from ganger.queries.why.answer.explanation import HelpfulChange
 from ganger.replay.forking.outcomes import WhatIfPart
 
 
@@ -9,6 +12,8 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     """A job of the change. `starts` is None if ganger cannot tell, and `not_judged` then says why.
 
     The first of `findings` is the headline. `assumed` are sentences on what the cluster is taken to do.
+    `would_help` and `would_help_cut_off` are as for `why`, if it would not start. `listed_as` are the groups
+    and Pods by which the other lists of the answer name it.
     """
 
     kind: str
@@ -18,9 +23,28 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     findings: tuple[ShownFinding, ...]
     not_judged: str = ""
     assumed: tuple[str, ...] = ()
+    would_help: tuple[HelpfulChange, ...] = ()
+    would_help_cut_off: bool = False
+    listed_as: tuple[str, ...] = ()
+
+    @property
+    def subject(self) -> str:
+        return f"{self.kind}/{self.namespace}/{self.name}"
+
+    @property
+    def names(self) -> set[str]:
+        """All subjects that stand for it."""
+        return {self.subject, *self.listed_as}
 
     @property
     def cause(self) -> str:
         """Why it would not start, or why ganger cannot tell."""
         causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
+
+    def cut_short(self) -> "SubmittedJob":
+        """The answer if the simulation has not ended: Pods that wait for nodes may still get them."""
+        stages = {each.stage for each in self.findings if each.status is Effect.WOULD_BLOCK}
+        if self.starts is not False or stages - {Stage.SCHEDULING}:
+            return self
+        return replace(self, starts=None, not_judged="the deadline stopped the simulation before an answer")

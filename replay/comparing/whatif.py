@@ -1,14 +1,17 @@
 """What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
 
+import dataclasses
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.explaining.figures import LogMoment
-from ganger.domain.kube.kinds import NODE
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import NAMESPACE, NODE
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
@@ -25,9 +28,10 @@ from ganger.replay.comparing.affected_jobs import (
 from ganger.replay.comparing.drain import Drain, DrainOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
+from ganger.replay.comparing.kueue_turns import case_in
 from ganger.replay.comparing.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.replay.comparing.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
-from ganger.replay.comparing.submissions import release, submit
+from ganger.replay.comparing.submissions import Submission, release, submit
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
 from ganger.replay.exporting.log_window import end_of_batch
@@ -43,6 +47,8 @@ DEADLINE_S = 30.0
 """The default time limit."""
 
 _MOST_WAITING: Final = 5
+_MOST_SEARCHES: Final = 5
+"""Remedies are searched for only so many submitted jobs."""
 _OF_ONE_VERSION: Final = ("resourceVersion", "uid")
 
 Change = Callable[[Cluster], Sequence[RequestOutcome]]
@@ -138,6 +144,7 @@ def whatif(
     unwanted: Callable[[], bool] = lambda: False,
     nodes: NodeChanges = NO_NODE_CHANGES,
     all_waiting: bool = False,
+    unknown: Sequence[SubmittedJob] = (),
 ) -> WhatIf:
     """Compare what happens with and without `change`, from the moment `at` (None: now) on.
 
@@ -148,7 +155,8 @@ def whatif(
     StreamNotEmpty, BadRequest for an invalid name, and any error of `change`.
 
     `nodes` are changed after `change`. That raises NotFound, and BadRequest for a drain that never ends. With
-    `all_waiting`, the cause is looked up for all that still waits, however much that is.
+    `all_waiting`, the cause is looked up for all that still waits, however much that is. `unknown` are the
+    submitted jobs that `change` leaves out, since ganger does not know their kinds.
     """
     nodes.check()
     ends = time.monotonic() + deadline_s
@@ -191,7 +199,7 @@ def whatif(
     )
     unaffected = waiting.entities({each.entity for each in found})
     job_of = jobs_by_entity({*compared, *unaffected}, forks)
-    return WhatIf(
+    answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
         complete=complete,
@@ -204,15 +212,55 @@ def whatif(
         held=tuple(held_outcomes(without, changed, kueue.judged() if kueue else ())),
         admissions=tuple(kueue.outcomes()) if kueue else (),
         still_waiting=tuple(map(waiting.one, unaffected[:_MOST_WAITING])),
-        submitted=tuple(each.result(changed) for each in submissions),
         not_judged=tuple(_unjudged_starts(courses[1])),
-        unread_pods=lacks_other_namespaces(without.state),
+        unread_pods=_lacks_pods(without.state),
         jobs=tuple(job_differences(found, job_of, drained.evicted if drained else (), waiting)),
         compared_jobs=len({job_of[each] for each in compared}),
         waiting_by_cause=tuple(waiting.by_cause(unaffected, job_of)),
         drain=drained,
         not_watched=(without.state.observed is not None and not_watched_at(parent.log, start)) or UNSET,
     )
+    jobs = [_result(each, changed, job_of, complete=complete) for each in submissions]
+    return replace(answer, submitted=(*_with_remedies(jobs, forks, outcomes, late), *unknown))
+
+
+def _result(
+    submission: Submission, changed: Fork, job_of: Mapping[str, str], *, complete: bool
+) -> SubmittedJob:
+    job, view = submission.result(changed), case_in(changed, submission.ref).job
+    entities = (each.subject for each in (*view.groups, *(pod for pod in view.pods if not pod.group)))
+    job = replace(job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})))
+    return job if complete else job.cut_short()
+
+
+def _with_remedies(
+    jobs: Sequence[SubmittedJob],
+    forks: Sequence[Fork],
+    outcomes: Sequence[RequestOutcome],
+    late: Callable[[], bool],
+) -> Iterator[SubmittedJob]:
+    """`jobs`, with remedies for the first of those that would not start."""
+    without, changed = forks
+    changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
+    applied, searches = {Ref.of(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
+    for job in jobs:
+        if job.starts is not False:
+            yield job
+        elif searches >= _MOST_SEARCHES or late():
+            yield replace(job, would_help_cut_off=True)
+        else:
+            from ganger.replay.comparing.submitted_remedies import with_help
+
+            searches, ref = searches + 1, Ref.of(job.subject)
+            case = dataclasses.replace(case_in(changed, ref), original=case_in(without, ref))
+            yield with_help(job, case, applied=applied, is_new=applied.get(ref) == "created", late=late)
+
+
+def _lacks_pods(state: State) -> bool:
+    """Pods of a single namespace are no sign of unread Pods if the list of Namespaces has only that one."""
+    listed = state.other_objects.get(NAMESPACE.name, {})
+    is_alone = listed.keys() == {pod.namespace for pod in state.pods.values()}
+    return lacks_other_namespaces(state, for_certain=is_alone)
 
 
 def _moment_of_fork(parent: Cluster, head: Head, at: moments.Moment | None) -> moments.Moment:

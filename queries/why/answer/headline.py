@@ -145,9 +145,13 @@ def pod_counts(answer: Brief) -> str:
 
 
 def remedies_of(answer: Explanation) -> list[HelpfulChange]:
+    return distinct_remedies(answer.would_help)
+
+
+def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
     """The changes that would help, each once. One that is not enough has no commands."""
     first: dict[str, HelpfulChange] = {}
-    for each in answer.would_help:
+    for each in changes:
         first.setdefault(each.change, replace(each, commands=()) if each.remains else each)
     return list(first.values())
 

@@ -1,0 +1,76 @@
+"""Manifests of kinds that ganger does not know, and that request resources: it cannot tell if they start."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from ganger.domain.kube.kinds import KINDS
+from ganger.live.jobs.pods_of_jobs import name_in
+from ganger.queries.why.trial.read_edits import declared_for
+from ganger.replay.comparing.applied_gangs import is_gang
+from ganger.replay.comparing.submitted_jobs import SubmittedJob
+
+_WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
+
+
+def is_kept_whole(manifest: dict[str, Any]) -> bool:
+    """Whether `whatif` takes `manifest` as it is, where `apply` would skip it or take its Pods."""
+    return _is_known(manifest) or is_unknown_job(manifest)
+
+
+def is_unknown_job(manifest: dict[str, Any]) -> bool:
+    """Whether `manifest` is a custom resource of an unknown kind that has containers or requests resources.
+
+    The API group of a custom resource has a dot. So a misspelt built-in kind is none, and is refused.
+    """
+    kind, api_version = manifest.get("kind"), manifest.get("apiVersion")
+    if not (isinstance(kind, str) and kind and isinstance(api_version, str)):
+        return False
+    group = api_version.rpartition("/")[0]
+    if "." not in group or group in _WITHOUT_CUSTOM_KINDS or _is_known(manifest):
+        return False
+    return _requests_resources({name: part for name, part in manifest.items() if name != "status"})
+
+
+def unknown_jobs(manifests: Iterable[dict[str, Any]]) -> list[SubmittedJob]:
+    """The answers for the unknown jobs among `manifests`. Raises BadRequest for one without a name."""
+    return [
+        SubmittedJob(
+            name=name_in(each),
+            kind=each["kind"],
+            namespace=str(each["metadata"].get("namespace") or "default"),
+            starts=None,
+            findings=(),
+            not_judged=f"ganger does not know which Pods the kind {each['kind']} of {each['apiVersion']} "
+            "makes. Give its Pods instead",
+        )
+        for each in manifests
+        if is_unknown_job(each)
+    ]
+
+
+def _is_known(manifest: dict[str, Any]) -> bool:
+    return declared_for(manifest) is not None or is_gang(manifest)
+
+
+def _requests_resources(manifest: Mapping[str, Any]) -> bool:
+    left: list[Any] = [manifest]
+    while left:
+        value = left.pop()
+        if isinstance(value, list):
+            left += value
+        elif isinstance(value, dict):
+            if any(_is_request(str(name).lower(), part) for name, part in value.items()):
+                return True
+            left += value.values()
+    return False
+
+
+def _is_request(name: str, value: Any) -> bool:
+    """Operators also have names such as `initContainers`, `workerPodTemplate` and `resourcesPerNode`."""
+    if isinstance(value, list):
+        return name.endswith("containers") and any(isinstance(each, dict) for each in value)
+    if not (isinstance(value, dict) and value):
+        return False
+    if name.endswith(("podtemplate", "podtemplatespec", "podspec")):
+        return True
+    return "resource" in name and bool(value.get("requests") or value.get("limits"))

@@ -1,0 +1,170 @@
+"""`whatif --require-start`, the remedies of a submitted job, and kinds that ganger does not know."""
+
+import json
+from pathlib import Path
+
+import msgspec
+import pytest
+import yaml
+
+import ganger as library
+from ganger.cli.source.client import Client
+from ganger.replay.comparing.unknown_kinds import is_unknown_job
+from support.objects.build import node, pod
+from support.running.threaded_server import serving
+
+GPU = "nvidia.com/gpu"
+NODES = [node("a", gpu=8), node("b", gpu=8)]
+
+
+def job(name="train", pods=1, gpus=8, **spec):
+    main = {"name": "main", "image": "app", "resources": {"limits": {GPU: gpus}}}
+    template = {"spec": {"restartPolicy": "Never", "containers": [main]}}
+    spec = {"parallelism": pods, "template": template, **spec}
+    return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": spec}
+
+
+def custom(spec, api="serving.example.com/v1", kind="Model"):
+    return {"apiVersion": api, "kind": kind, "metadata": {"name": "owl"}, "spec": spec}
+
+
+def namespace(name):
+    return {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
+
+
+def running(gpu=0):
+    found = pod("old", gpu=gpu)
+    found["spec"]["nodeName"] = "a"
+    return {**found, "status": {"phase": "Running"}}
+
+
+MODEL = custom({"predictor": {"model": {"resources": {"limits": {GPU: 16}}}}})
+ALONE = [*NODES, running(), namespace("default")]
+
+
+@pytest.fixture
+def ask(ganger):
+    def run(manifests, *options, cluster=ALONE):
+        Path("cluster.yaml").write_text(yaml.safe_dump_all(cluster))
+        source = () if "--server" in options else ("--from", "cluster.yaml")
+        return ganger("whatif", "-f", "-", *source, *options, stdin=yaml.safe_dump_all(manifests))
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("manifests", "code", "first"),
+    [
+        pytest.param([job()], 0, "Job default/train would start", id="starts"),
+        pytest.param([job(pods=3)], 1, "Job default/train would not start: ", id="too large"),
+        pytest.param([job(), job("b")], 0, "All 2 submitted jobs would start", id="both start"),
+        pytest.param([job(), job("b", gpus=9)], 1, "1 of 2 submitted jobs would not start", id="one waits"),
+        pytest.param([MODEL], 2, "Cannot tell whether Model default/owl would start: ", id="unknown"),
+        pytest.param([job(), MODEL], 2, "Cannot tell whether 1 of 2 submitted jobs", id="one unknown"),
+        pytest.param([job(gpus=9), MODEL], 1, "1 of 2 submitted jobs would not", id="no outweighs unknown"),
+        pytest.param([node("c")], 2, "Cannot tell whether a job would start: no job was found", id="no job"),
+    ],
+)
+def test_exit_code_and_first_line_agree(ask, manifests, code, first):
+    told = ask(manifests, "--require-start")
+    assert (told.code, told.out[: len(first)]) == (code, first)
+    assert ask(manifests, "--require-start", "-o", "json").code == code
+
+
+@pytest.mark.parametrize("pods", [1, 3])
+def test_a_submitted_job_is_told_once(ask, pods):
+    code, out, _ = ask([job(pods=pods)])
+    assert code == 1
+    assert out.count("default/train would") == 1
+    assert "\nNo other jobs affected\n" in out
+    assert "OBJECT" not in out
+    assert "Still waiting" not in out
+
+
+@pytest.mark.parametrize(("gpus", "code"), [(8, 2), (9, 1)])
+def test_unread_pods_may_have_the_room(ask, gpus, code):
+    cluster = [*ALONE, namespace("other")]
+    told = ask([job(gpus=gpus)], "--require-start", "-o", "json", cluster=cluster)
+    assert (told.code, json.loads(told.out)["submitted"][0]["starts"]) == (code, None if code == 2 else False)
+
+
+def test_a_deadline_is_no_verdict(ask):
+    told = ask([job(pods=3)], "--require-start", "--deadline", "0")
+    assert told.code == 2
+    assert "the deadline stopped the simulation before an answer" in told.out.splitlines()[0]
+    assert ask([job(suspend=True)], "--require-start", "--deadline", "0").code == 1
+
+
+@pytest.mark.parametrize(
+    ("manifest", "change"),
+    [
+        pytest.param(job(pods=3), "in the manifest, set spec.parallelism to 2", id="size"),
+        pytest.param(job(suspend=True), "in the manifest, set spec.suspend to false", id="suspended"),
+        pytest.param(job(gpus=9), "in the template of Job train", id="request"),
+    ],
+)
+def test_a_remedy_changes_the_manifest(ask, manifest, change):
+    (told,) = json.loads(ask([manifest], "-o", "json").out)["submitted"]
+    assert any(each["change"].endswith(change) for each in told["wouldHelp"]), told["wouldHelp"]
+    assert not any(each["commands"] or each["loses"] for each in told["wouldHelp"])
+    assert "  Would help   " in ask([manifest]).out
+
+
+def test_a_remedy_for_an_existing_object_keeps_its_command(ask):
+    cordoned = {**NODES[1], "spec": {"unschedulable": True}}
+    assert "kubectl uncordon b" in ask([job(pods=2)], cluster=[NODES[0], cordoned, *ALONE[2:]]).out
+
+
+def test_an_unknown_kind_is_never_without_effect(ask):
+    code, out, _ = ask([MODEL], "-n", "team")
+    assert code == 1
+    assert out.startswith("Cannot tell whether Model team/owl would start: ")
+    assert "jobs affected" not in out
+
+
+def test_an_unknown_kind_needs_a_name(ask):
+    code, _, err = ask([{**MODEL, "metadata": None}, job()])
+    assert code == 2
+    assert "document 1" in err
+    assert "metadata.name: Required value" in err
+
+
+@pytest.mark.parametrize(
+    ("manifest", "expected"),
+    [
+        pytest.param(MODEL, True, id="limits"),
+        pytest.param(custom({"a": [{"spec": {"containers": [{"name": "c"}]}}]}), True, id="containers"),
+        pytest.param(custom({"resourcesPerNode": {"requests": {"cpu": 1}}}), True, id="another name"),
+        pytest.param(custom({"rules": [{"resources": ["pods"]}]}), False, id="names of resources"),
+        pytest.param({**job(), "kind": "Jbo"}, False, id="misspelt kind"),
+        pytest.param({**job(), "apiVersion": "bach/v1"}, False, id="misspelt group"),
+        pytest.param(job(), False, id="known"),
+    ],
+)
+def test_which_kinds_are_unknown_jobs(manifest, expected):
+    assert is_unknown_job(manifest) is expected
+
+
+def test_the_library_cannot_tell_of_an_unknown_kind(folder):
+    (folder / "cluster.yaml").write_text(yaml.safe_dump_all(ALONE))
+    with library.open("cluster.yaml") as cluster:
+        assert [(each.kind, each.starts) for each in cluster.whatif(MODEL).submitted] == [("Model", None)]
+
+
+def test_the_gate_asks_a_server(ask, book):
+    with serving(book) as url:
+        codes = [ask([each], "--require-start", "--server", url).code for each in (job(gpus=0), job(gpus=99))]
+        unknown = ask([MODEL], "--require-start", "--server", url)
+    assert (*codes, unknown.code) == (0, 1, 2)
+    assert unknown.out.startswith("Cannot tell whether Model default/owl")
+
+
+def test_the_gate_reads_the_answer_of_an_older_server(ask, book, monkeypatch):
+    old = json.loads(ask([job(pods=3)], "-o", "json").out)
+    fields = ("kind", "namespace", "name", "starts", "findings")
+    old["submitted"] = [{name: each[name] for name in fields} for each in old["submitted"]]
+    monkeypatch.setattr(Client, "whatif", lambda *_: msgspec.convert(old, library.WhatIf))
+    with serving(book) as url:
+        assert ask([job(pods=3)], "--require-start", "--server", url).code == 1
+        old["complete"] = False
+        assert ask([job(pods=3)], "--require-start", "--server", url).code == 2
