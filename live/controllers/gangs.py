@@ -42,9 +42,9 @@ class MadeGang(NamedTuple):
 def with_gang(
     job: Mapping[str, Any], pods: Sequence[Manifest], needed: int, classes: Container[str]
 ) -> MadeGang:
-    """`job` is as its user wrote it, with a uid; a single Pod is its own job. `classes` are the PriorityClasses.
+    """`job` is as its user wrote it, with a uid; a single Pod is its own job.
 
-    Raises ValueError, with field and rule.
+    `classes` are the names of the PriorityClasses. Raises ValueError, with field and rule.
     """
     schedulers = {pod["spec"].get("schedulerName") for pod in pods}
     annotated = {name for pod in pods for name in pod["metadata"].get("annotations") or ()}

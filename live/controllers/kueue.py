@@ -18,7 +18,10 @@ from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 Manifest = dict[str, Any]
 
 DEFAULT_QUEUE: Final = "default"
-GROUP_NAME: Final = "kueue.x-k8s.io/pod-group-name"
+IN_DEFAULT_QUEUE: Final = (
+    "It names no queue, so it is assumed that Kueue puts it into the LocalQueue default."
+)
+_GROUP_NAME: Final = "kueue.x-k8s.io/pod-group-name"
 _GROUP_SIZE: Final = "kueue.x-k8s.io/pod-group-total-count"
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 _MANAGED_KINDS: Final = frozenset(
@@ -63,7 +66,7 @@ def gated(pod: Mapping[str, Any]) -> Manifest:
 def group_of(pod: Mapping[str, Any]) -> str:
     """The name of its group of Pods; empty if it has a Workload of its own."""
     metadata = Section(pod).at("metadata")
-    return metadata.at("annotations").text(GROUP_NAME) or metadata.at("labels").text(GROUP_NAME)
+    return metadata.at("annotations").text(_GROUP_NAME) or metadata.at("labels").text(_GROUP_NAME)
 
 
 def workload_for(state: State, pods: Sequence[Mapping[str, Any]], now: int) -> Manifest | None:

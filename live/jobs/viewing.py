@@ -43,6 +43,8 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
     top, pods, lacking = _walk(state, node, parts)
     owned = (record for each in parts for record in each.records if isinstance(record, Group))
     members = {pod.group: pod for pod in pods}.values()
+    if pods:  # the basic group of a Job is left empty if its Pods declare a gang
+        owned = (each for each in owned if each.foreign or each.policy == "gang")
     records: list[Pod | Group] = [*members, *owned]
     groups = {root.subject: root for each in records if (root := root_of(state, each)) is not None}
     view = JobView(node.ref, tuple(parts.values()), tuple(pods), tuple(groups.values()))

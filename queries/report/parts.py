@@ -20,7 +20,7 @@ from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment, read_template
-from ganger.live.creation.as_created import as_created
+from ganger.live.creation.as_created import with_policies
 from ganger.live.jobs.owners import Maker
 from ganger.live.jobs.reader import JobReader, Progress
 from ganger.live.jobs.readers.batch import BatchJobReader
@@ -49,7 +49,7 @@ class TemplateGpus(NamedTuple):
         namespace, template = holder["metadata"].get("namespace") or "", template or {}
         if self.state.read_objects.get(LIMIT_RANGE.name):  # their defaults can request GPUs
             msgspec.convert(template.get("spec") or {}, KeptPodSpec)
-            template = as_created(self.state, namespace, template)
+            template = with_policies(self.state, namespace, template)
         spec = _spec_in(msgspec.json.encode(template.get("spec") or {}))
         fraction = fraction_in((template.get("metadata") or {}).get("annotations"))
         return self.counts.of_spec(namespace, spec, fraction)

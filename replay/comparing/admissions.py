@@ -12,11 +12,10 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.reader import PodRole
-from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.reading import has_queues, kueue_reading
 from ganger.live.read_kinds.kueue import KUEUE_GROUP
 from ganger.replay.comparing.kueue_turns import case_in, holds_quota, kueue_turns
-from ganger.replay.comparing.submissions import QueueAnswer, Submission, submitted
+from ganger.replay.comparing.submissions import QueueAnswer, Submission, jobs_among, submitted
 from ganger.replay.forking.forks import Fork
 from ganger.replay.forking.outcomes import WhatIfPart
 from ganger.worker.batch import RequestOutcome
@@ -53,7 +52,7 @@ class Admissions:
         for fault in kueue_reading(changed.state).faults:
             if fault.cause == "notModelled" and (fault.kind, fault.name) in touched:
                 raise BadRequest(f'{fault.kind} "{fault.name}" is invalid: {fault.field}: {fault.value}')
-        edited = {Ref.of(f"{one.kind.name}/{one.key}") for one in outcomes if one.kind.qualified in READER_OF}
+        edited = self._written = jobs_among(outcomes)
         before, turns = kueue_turns(without), kueue_turns(changed, edited)
         self._turns, self._stored = turns, kueue_reading(changed.state).stored
         # Cycles that stop early in both forks do not show that a change has no effect.
@@ -82,7 +81,9 @@ class Admissions:
         for key in self._differing:
             if (ref := self._ref(key)) is not None and (key in turns.admitted or key not in turns.evicted):
                 answer = self._answer(key, is_held=key in held)
-                self._submissions[key] = submitted(self._without, fork, ref, answer)
+                self._submissions[key] = submitted(
+                    self._without, fork, ref, answer, written=self._written.get(ref)
+                )
         settled = (key for key in turns.jobs if key not in held or key in self._submissions)
         return {turns.jobs[key]: self._submissions.get(key) for key in settled}
 
@@ -137,7 +138,7 @@ class Admissions:
         if granted.checks:
             return QueueAnswer(False, doubt=f"it gets quota, and waits for {', '.join(granted.checks)}")
         job = case_in(self._changed, turns.jobs[key]).job if key in turns.jobs else None
-        facts = job.parts[0].facts if job else None
+        facts = job.parts[0].facts if job and job.parts else None
         own = {role.name.lower(): role for role in (facts.roles if facts else ()) if role.template}
         is_gated = key not in turns.evicted and bool(_pods_of(self._changed.state, key))
         roles = [

@@ -1,11 +1,11 @@
-"""Jobs and other objects that ganger only reads, as a change in a fork: would a job start?
+"""The jobs of a change in a fork: would they start?
 
 A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
 """
 
 import dataclasses
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -13,16 +13,23 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
+from ganger.domain.kube.kinds import POD
+from ganger.live.controllers.kueue import DEFAULT_QUEUE, IN_DEFAULT_QUEUE, has_default_queue, queue_of
+from ganger.live.creation.added_tolerations import assumptions
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.own_gang import GROUP_TEMPLATE
+from ganger.live.jobs.pods_of_jobs import facts_in, qualified_kind
 from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.job_workloads import queue_named_by
 from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why.case.planned_pods import created_pods
+from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.remedies.judging import doubts_placement
 from ganger.queries.why.trial.queue_placing import QueuePlacing
 from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.made_objects import objects_of_job
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.forking.forks import Fork
 from ganger.worker.batch import RequestOutcome
@@ -48,30 +55,51 @@ class QueueAnswer(NamedTuple):
 
 
 class Submission(NamedTuple):
-    """A job after its controller has acted: what the checks found before, and how many Pods must be bound."""
+    """A job after its controller has acted: what the checks found before, and how many Pods must be bound.
+
+    `blocked` is the job with its Pods, if Volcano or KAI keeps them waiting. The fork then lacks them.
+    """
 
     ref: Ref
     findings: Sequence[Finding]
     needed: int
     not_judged: str
     is_queued: bool = False
+    assumed: tuple[str, ...] = ()
+    blocked: Case | None = None
 
     @property
     def is_stopped(self) -> bool:
-        return self.is_queued or _stops(self.findings)
+        return self.is_queued or self.blocked is not None or _stops(self.findings)
+
+    def case(self, fork: Fork) -> Case | None:
+        """The job in `fork`, or else with its `blocked` Pods. None for a single Pod that was refused."""
+        if self.blocked is not None:
+            return self.blocked
+        return (
+            None
+            if self.ref.kind == POD.name and self.ref.key not in fork.state.pods
+            else case_in(fork, self.ref)
+        )
+
+    def _at_the_end(self, case: Case) -> tuple[bool, Sequence[Finding]]:
+        """Whether the Pods that it needs have nodes, and else what `why` says of it."""
+        placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
+        # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
+        lasting = [each for each in self.findings if not each.needs_change or each.code == _NO_SCHEDULER]
+        if placed >= min(self.needed, case.job.needed or self.needed):
+            return True, lasting
+        found = findings_of(case) if case.job.pods else ()
+        stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
+        late = [
+            each for each in found if each.is_blocking and each.stage in stages and each.code != _NO_SCHEDULER
+        ]
+        return False, [*lasting, *late] if late else self.findings
 
     def result(self, fork: Fork) -> SubmittedJob:
         """What has become of it at the end of `fork`."""
-        findings, is_placed = self.findings, False
-        if not self.is_stopped:
-            case = case_in(fork, self.ref)
-            placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
-            is_placed = placed >= self.needed
-            if is_placed:  # room can have come with time. But a fork also places the Pods of any scheduler
-                findings = [each for each in findings if not each.needs_change or each.code == _NO_SCHEDULER]
-            elif case.job.pods and not any(each.needs_change for each in findings):
-                late = (each for each in findings_of(case) if each.stage not in _EARLY)
-                findings = [*findings, *(each for each in late if each.is_blocking)]
+        case = None if self.is_stopped else self.case(fork)
+        is_placed, findings = (False, self.findings) if case is None else self._at_the_end(case)
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
         doubts = (audience.text(joined(each.clauses, "; ")) for each in findings if doubts_placement(each))
@@ -84,6 +112,7 @@ class Submission(NamedTuple):
             starts=None if doubt else is_placed and not is_blocked,
             findings=tuple(shown_finding(each, audience) for each in headline_first(ahead)),
             not_judged=doubt,
+            assumed=self.assumed,
         )
 
 
@@ -91,10 +120,17 @@ def submit(
     without: Fork, changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
 ) -> list[Submission]:
     """Let the controllers of the jobs among `outcomes` act, in order, unless Kueue has `queued` them."""
-    jobs = {
-        Ref.of(f"{each.kind.name}/{each.key}"): None for each in outcomes if each.kind.qualified in READER_OF
+    jobs = jobs_among(outcomes)
+    return [queued.get(ref) or submitted(without, changed, ref, written=jobs[ref]) for ref in jobs]
+
+
+def jobs_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any] | None]:
+    """Each with its manifest, as its user wrote it; None if it is deleted."""
+    return {
+        Ref.of(f"{one.kind.name}/{one.key}"): one.object
+        for one in outcomes
+        if one.kind.qualified in READER_OF
     }
-    return [queued.get(ref) or submitted(without, changed, ref) for ref in jobs]
 
 
 def release(
@@ -102,7 +138,7 @@ def release(
 ) -> Iterator[Submission]:
     """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
     read = [each for each in outcomes if each.object is not None and declared_for(each.object) is not None]
-    own = {Ref.of(f"{each.kind.name}/{each.key}") for each in read if each.kind.qualified in READER_OF}
+    own = jobs_among(read)
     places = {ref.namespace for each in read if (ref := Ref.of(f"{each.kind.name}/{each.key}")) not in own}
     places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)
     for namespace in [""] if "" in places else sorted(places):
@@ -112,8 +148,18 @@ def release(
                 yield submitted(without, changed, ref)
 
 
-def submitted(without: Fork, fork: Fork, ref: Ref, queue: QueueAnswer | None = None) -> Submission:
-    """Let the controller of a job act in `fork`. `queue` is the answer of Kueue, if that is known."""
+def submitted(
+    without: Fork,
+    fork: Fork,
+    ref: Ref,
+    queue: QueueAnswer | None = None,
+    *,
+    written: Mapping[str, Any] | None = None,
+) -> Submission:
+    """Let the controller of a job act in `fork`. `queue` is the answer of Kueue, if that is known.
+
+    `written` is the job as its user wrote it.
+    """
     case = dataclasses.replace(case_in(fork, ref), original=case_in(without, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
     found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
@@ -123,16 +169,67 @@ def submitted(without: Fork, fork: Fork, ref: Ref, queue: QueueAnswer | None = N
     if queue is not None and (queue.placings is not None or queue.doubt):
         findings = [each for each in findings if each.stage is not Stage.QUEUE]
         roles, needed = queue.roles, queue.needed
+    assumed = tuple(_assumed(case, written))
     if queue is not None and not queue.admits:
-        return Submission(ref, findings, needed, queue.doubt, is_queued=True)
+        return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
     if _stops(findings):
-        return Submission(ref, findings, needed, "")
-    payloads, reason = created_pods(case, roles, queue.placings if queue else None)
-    if payloads:
-        fork.cluster.append(payloads, actor=USER)
-    if queue is None and job.parts and (named := queue_named_by(job.parts[0])):
-        reason = reason or f"no ClusterQueue was read, so it is not known whether Kueue admits it to {named}"
-    return Submission(ref, findings, needed, reason)
+        return Submission(ref, findings, needed, "", assumed=assumed)
+    roles = _with_annotations(roles, written)
+    made = objects_of_job(case, written, roles, needed, queue.placings if queue else None)
+    if made.events:
+        fork.cluster.append(made.events, actor=USER)
+    if made.blocked is not None:
+        findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
+    findings += (each for each in made.findings if each not in findings)
+    doubts = made.doubt, *_doubts(case, written, is_queued=queue is not None)
+    return Submission(
+        ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=made.blocked
+    )
+
+
+def _with_annotations(roles: Sequence[PodRole], written: Mapping[str, Any] | None) -> Sequence[PodRole]:
+    """A log keeps only some annotations of a template. Others can name a Queue."""
+    if written is None:
+        return roles
+    whole = {
+        each.name.lower(): each.template
+        for each in facts_in(READER_OF[qualified_kind(written)], written).roles
+    }
+    return [
+        role._replace(template={**role.template, "metadata": template.get("metadata")})
+        if role.template and (template := whole.get(role.name.lower()))
+        else role
+        for role in roles
+    ]
+
+
+def _assumed(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
+    top = case.job.parts[0] if case.job.parts else None
+    if (
+        top is not None
+        and written is not None
+        and queue_named_by(top) == DEFAULT_QUEUE
+        and not queue_of(written)
+    ):
+        yield IN_DEFAULT_QUEUE
+    specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
+    yield from dict.fromkeys(sentence for spec in specs for sentence in assumptions(case.state, spec))
+
+
+def _doubts(case: Case, written: Mapping[str, Any] | None, *, is_queued: bool) -> Iterator[str]:
+    """Clauses on what can keep the job from starting, and was not checked."""
+    if not case.job.parts:
+        return
+    top = case.job.parts[0]
+    if not is_queued and (named := queue_named_by(top)):
+        yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {named}"
+    elif not is_queued and written is not None and top.ref.kind == "CronJob":
+        of_jobs = queue_of(Section(written).at("spec", "jobTemplate").fields)
+        if named := of_jobs or (DEFAULT_QUEUE if has_default_queue(case.state, top.ref.namespace) else ""):
+            yield f"its Jobs go to the LocalQueue {named}, which is checked only for a Job"
+    if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
+        yield "its PodGroup is made from the Workload of another object, which was not checked"
+    yield from top.facts.unchecked if top.facts else ()
 
 
 def _stops(findings: Iterable[Finding]) -> bool:

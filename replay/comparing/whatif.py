@@ -11,11 +11,12 @@ from msgspec.structs import replace
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NAMESPACE, NODE
+from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.jobs.view import JobView
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times import moments
 from ganger.replay.comparing.admissions import Admissions, WorkloadOutcome
@@ -29,6 +30,7 @@ from ganger.replay.comparing.drain import Drain, DrainOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
 from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.new_objects import admit_new
 from ganger.replay.comparing.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.replay.comparing.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.replay.comparing.submissions import Submission, release, submit
@@ -171,10 +173,11 @@ def whatif(
     of_nodes, daemons = nodes.make(changed.cluster)
     outcomes += of_nodes
     drain = Drain(changed, without.state, set(nodes.drain))
+    single_pods = admit_new(without, changed, outcomes)
     kueue = Admissions(without, changed, outcomes) if Admissions.apply_to(changed, outcomes) else None
     queued = kueue.act() if kueue else {}
     released = list(release(without, changed, outcomes, queued))
-    submissions = submit(without, changed, outcomes, queued)
+    submissions = [*submit(without, changed, outcomes, queued), *single_pods]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(taint_evictions(without.state, changed.state, sorted(edited)))
     until = None if span_us is None else start + span_us
@@ -221,20 +224,23 @@ def whatif(
         not_watched=(without.state.observed is not None and not_watched_at(parent.log, start)) or UNSET,
     )
     jobs = [_result(each, changed, job_of, complete=complete) for each in submissions]
-    return replace(answer, submitted=(*_with_remedies(jobs, forks, outcomes, late), *unknown))
+    return replace(answer, submitted=(*_with_remedies(jobs, submissions, forks, outcomes, late), *unknown))
 
 
 def _result(
     submission: Submission, changed: Fork, job_of: Mapping[str, str], *, complete: bool
 ) -> SubmittedJob:
-    job, view = submission.result(changed), case_in(changed, submission.ref).job
-    entities = (each.subject for each in (*view.groups, *(pod for pod in view.pods if not pod.group)))
+    job, case = submission.result(changed), submission.case(changed)
+    view = JobView(submission.ref) if case is None else case.job
+    entities = {each.subject for each in view.groups}
+    entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
     job = replace(job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})))
     return job if complete else job.cut_short()
 
 
 def _with_remedies(
     jobs: Sequence[SubmittedJob],
+    submissions: Sequence[Submission],
     forks: Sequence[Fork],
     outcomes: Sequence[RequestOutcome],
     late: Callable[[], bool],
@@ -243,8 +249,8 @@ def _with_remedies(
     without, changed = forks
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.of(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
-    for job in jobs:
-        if job.starts is not False:
+    for job, submission in zip(jobs, submissions, strict=True):
+        if job.starts is not False or (case := submission.case(changed)) is None:
             yield job
         elif searches >= _MOST_SEARCHES or late():
             yield replace(job, would_help_cut_off=True)
@@ -252,7 +258,8 @@ def _with_remedies(
             from ganger.replay.comparing.submitted_remedies import with_help
 
             searches, ref = searches + 1, Ref.of(job.subject)
-            case = dataclasses.replace(case_in(changed, ref), original=case_in(without, ref))
+            if ref.kind != POD.name:
+                case = dataclasses.replace(case, original=case_in(without, ref))
             yield with_help(job, case, applied=applied, is_new=applied.get(ref) == "created", late=late)
 
 

@@ -23,9 +23,14 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.live.advising.scheduler_verdicts import is_labelled
 from ganger.live.creation.as_created import as_created
+from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.own_domains import in_domains
+from ganger.live.jobs.own_gang import OwnGang, own_gang
 from ganger.live.jobs.pods_of_jobs import owner_reference
-from ganger.live.jobs.reader import PodRole
+from ganger.live.jobs.reader import JobPart, PodRole
+from ganger.live.jobs.readers.batch import BatchJobReader
+from ganger.live.observing.kept_objects import KeptPod
+from ganger.live.observing.observed_manifests import read_as
 from ganger.live.observing.required_topologies import Constraint, Required, constraint_of, required_of_pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
@@ -64,10 +69,19 @@ def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> P
     return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
 
 
-def created_pods(
-    case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueuePlacing] | None = None
-) -> tuple[list[Payload], str]:
-    """The events with which the controller of the job makes Pods of `roles`, or else why it is not known.
+class NewPods(NamedTuple):
+    """The `events` with which Pods are made, or else the `reason` why they are not known.
+
+    `group` is the PodGroup that they join since the job has it already, if they name no gang themselves.
+    """
+
+    events: list[Payload]
+    reason: str
+    group: str | None = None
+
+
+def new_pods(case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueuePlacing] | None) -> NewPods:
+    """The Pods of `roles`, as the controller of the job would make them.
 
     With `placings` a queue admits the job, and also releases the Pods that wait.
     """
@@ -162,14 +176,15 @@ class _Planner:
         reason = "" if entity else f"its Pods are for the scheduler {first.spec.scheduler}"
         return PlannedJob(self._trial, entity, reason, self._roles, gang, tuple(self._left_out))
 
-    def created(self, roles: Sequence[PodRole]) -> tuple[list[Payload], str]:
+    def created(self, roles: Sequence[PodRole]) -> NewPods:
         sets, reason = self._sets_of(roles)
         if reason:
-            return [], reason
-        group = self._leaves[0].key if len(self._leaves) == 1 else None
+            return NewPods([], reason)
+        has_group = len(self._leaves) == 1 and not any(_names_gang(pods) for _, pods in sets)
+        group = self._leaves[0].key if has_group else None
         payloads = list(self._released(None)) if self._placings else []
         payloads += self._made(sets, group, self._free_names(self._state.pods, ""), self._owned())
-        return payloads, next(iter(self._left_out), "")
+        return NewPods(payloads, next(iter(self._left_out), ""), group)
 
     def _owned(self) -> Manifest:
         """The metadata that makes a new Pod the job's own, so that it may use the room kept for the job."""
@@ -194,7 +209,19 @@ class _Planner:
             if is_ours(spec.get("schedulerName"), self._state.schedules):
                 annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}
                 required += required_of_pod(annotations, labels, spec.get("nodeSelector") or {})
-        return constraint_of(required, None)
+        return constraint_of(required, self._declared_topology(roles))
+
+    def _declared_topology(self, roles: Sequence[PodRole]) -> str | None:
+        """That of the PodGroup which its Pods will join, by their templates or a Job's `spec.scheduling`."""
+        specs = (Section(role.template or {}).at("spec", "schedulingGroup") for role in roles)
+        names = {each.text("podGroupName") for each in specs}
+        if len(names) == 1 and (group := self._state.groups.get(f"{self._namespace}/{min(names)}")):
+            return group.topology_key
+        top = self._job.parts[0] if self._job.parts else None
+        if self._leaves or top is None or top.facts is None or (own := own_gang_of(top)) is None:
+            return None
+        terms = Section(own.objects[-1]).at("spec", "schedulingConstraints").each("topology")
+        return next((each.text("key") for each in terms), None)
 
     def _within(self, group: Group, label: str) -> Payload:
         manifest = self._trial.manifest_at(group.manifest)
@@ -224,8 +251,10 @@ class _Planner:
         spec["priority"] = priority_of(self._state, spec, of_group)
         if (named := self._state.priority_classes.get(spec.get("priorityClassName") or "")) is not None:
             spec.setdefault("preemptionPolicy", named.preemption_policy)
-        labels = (template.get("metadata") or {}).get("labels") or {}
-        return {"number": role.number, "labels": labels, "spec": spec}
+        metadata = {
+            name: (template.get("metadata") or {}).get(name) or {} for name in ("labels", "annotations")
+        }
+        return {"number": role.number, **metadata, "spec": spec}
 
     def _why_not(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
         if len(sets) < len(roles) or not (roles or self._job.pods or self._job.wanted == 0):
@@ -329,11 +358,28 @@ class _Planner:
                 name, uid = next(names), self._trial.new_uid()
                 self._roles[f"{self._namespace}/{name}"] = role
                 metadata = {"labels": labels, "name": name, "namespace": self._namespace, "uid": uid}
+                if pods["annotations"]:
+                    metadata["annotations"] = pods["annotations"]
                 yield from claims.with_pod(metadata | more, own, group)
 
     def _free_names(self, taken: Container[str], mark: str = "planned-") -> Iterator[str]:
         names = (f"{self._job.ref.name[:200]}-{mark}{number}" for number in count())
         return (name for name in names if f"{self._namespace}/{name}" not in taken)
+
+
+def own_gang_of(top: JobPart) -> OwnGang | None:
+    """None unless `top` is a Job with `spec.scheduling`."""
+    is_job = top.declared is BatchJobReader.declared
+    return own_gang(top.manifest) if is_job and top.manifest is not None else None
+
+
+def _names_gang(pods: Manifest) -> bool:
+    from ganger.live.foreign.registry import ADAPTERS
+
+    pod = read_as(
+        {"metadata": {"name": "pod", "labels": pods["labels"], "annotations": pods["annotations"]}}, KeptPod
+    )
+    return bool(pods["spec"].get("schedulingGroup")) or any(each.gang_of(pod) for each in ADAPTERS)
 
 
 def _is_of_queue(state: State, gate: str) -> bool:

@@ -17,13 +17,15 @@ def is_blocked_by_gang_queue(case: Case) -> bool:
 def passes_gang_queue(case: Case) -> bool:
     """Whether, on a copy, the Queues let the job pass, and explained what their scheduler had said."""
     before = case.original
-    if before is None or before.unit is None or not case.state.read_objects:
+    if before is None or not case.state.read_objects:
         return False
     from ganger.queries.why.checks.queue import kai, volcano
 
     check = next((each for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
     if check is None or check.gang_of(case) is None or check.run(case):
         return False
+    if before.unit is None:  # it is new, so its scheduler has said nothing
+        return True
     blames_quota = CauseKind.QUOTA in causes_in(before.unit.reported.messages)
     return check.blocks(before) or (check is kai.CHECK and not blames_quota)
 

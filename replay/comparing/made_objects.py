@@ -1,0 +1,99 @@
+"""The Pods and groups that the controllers would make in a fork, as a recorder would see them.
+
+A fork places Pods by the rules of kube-scheduler. The Queues of Volcano and KAI, and their own rules for
+nodes, are known only to the checks of `why`. So those are asked first, on a Trial.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from msgspec import json
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log.events import Payload, PodAdded
+from ganger.live.controllers.gangs import Manifest, in_queue, with_gang
+from ganger.live.foreign.registry import adapter_with_scheduler
+from ganger.live.jobs.reader import PodRole
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.planned_pods import new_pods, own_gang_of
+from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.trial.as_observed import as_observed
+from ganger.queries.why.trial.queue_placing import QueuePlacing
+
+
+class MadeObjects(NamedTuple):
+    """`doubt` is a clause on what is not known of them. `findings` are those about Volcano or KAI.
+
+    If one of these needs a change, `blocked` is the job with its objects, which must stay out of the fork.
+    """
+
+    events: Sequence[Payload] = ()
+    doubt: str = ""
+    findings: Sequence[Finding] = ()
+    blocked: Case | None = None
+
+
+def objects_of_job(
+    case: Case,
+    written: Mapping[str, Any] | None,
+    roles: Sequence[PodRole],
+    needed: int,
+    placings: Mapping[str, QueuePlacing] | None,
+) -> MadeObjects:
+    """`written` is the job as its user wrote it, with the fields that a log does not keep."""
+    made = new_pods(case, roles, placings)
+    top = case.job.parts[0] if case.job.parts else None
+    pods = [json.decode(each.object) for each in made.events if isinstance(each, PodAdded)]
+    if not pods or made.group is not None or top is None or top.manifest is None:
+        return MadeObjects(made.events, made.reason)
+    job = {**(written or top.manifest)}
+    job["metadata"] = job["metadata"] | {"name": top.ref.name, "namespace": top.ref.namespace, "uid": top.uid}
+    groups: list[Manifest] = []
+    if (own := own_gang_of(top)) is not None and not case.job.groups:
+        *groups, group = own.objects
+        groups.append({**group, "spec": {**group["spec"], "priority": pods[0]["spec"]["priority"]}})
+        pods = [{**pod, "spec": {**pod["spec"], **own.pod_spec}} for pod in pods]
+    before = [each for each in made.events if not isinstance(each, PodAdded)]
+    found = with_pods(case, job, pods, needed, before=before, groups=groups)
+    return found._replace(doubt=made.reason or found.doubt)
+
+
+def with_pods(
+    case: Case,
+    job: Mapping[str, Any],
+    pods: Sequence[Manifest],
+    needed: int,
+    *,
+    before: Sequence[Payload] = (),
+    groups: Sequence[Manifest] = (),
+) -> MadeObjects:
+    """The events `before`, and then those of `groups`, of the group that a scheduler adds, and of `pods`."""
+    state, known = case.state, [] if case.ref.kind == POD.name else [job]
+    if state.observed is None:  # no other scheduler runs in a simulated cluster
+        return MadeObjects([*before, *as_observed(case.trial(), [*groups, *pods], known)])
+    try:
+        gang = with_gang(job, pods, needed, state.priority_classes)
+    except ValueError as error:
+        raise BadRequest(f'{case.ref.kind} "{case.ref.name}" is invalid: {error}') from error
+    systems = (adapter_with_scheduler(pod["spec"].get("schedulerName", "")) for pod in pods)
+    is_checked = any(each is not None and each.has_queues for each in systems)
+    steps = [list(gang.objects), list(map(in_queue, gang.objects))]
+    events: list[Payload] = []
+    findings: list[Finding] = []
+    for objects in steps if is_checked and steps[0] != steps[1] else steps[:1]:
+        events = [*before, *as_observed(case.trial(), [*groups, *objects, *gang.pods], known)]
+        if is_checked:
+            after = case.on(case.trial().assume(events))
+            findings = [each for each in findings_of(after) if _is_about_start(each)]
+            if any(each.needs_change for each in findings):
+                return MadeObjects((), gang.doubt, findings, after)
+    return MadeObjects(events, gang.doubt, findings)
+
+
+def _is_about_start(finding: Finding) -> bool:
+    is_told = finding.needs_change or (
+        finding.status is Effect.UNKNOWN and not finding.code.endswith(".nothingFound")
+    )
+    return is_told and finding.stage in (Stage.QUEUE, Stage.SCHEDULING)

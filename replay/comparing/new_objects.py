@@ -1,0 +1,164 @@
+"""What an observed cluster does to the new jobs and single Pods of a change, before anything is scheduled.
+
+Its API server completes or refuses the Pods, Kueue's webhooks put them into a queue, and groups are made.
+"""
+
+import dataclasses
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+
+from ganger.domain.findings.edits import PutObject
+from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD
+from ganger.domain.log.events import PodDeleted
+from ganger.domain.state.objects import Pod
+from ganger.live.controllers import kueue
+from ganger.live.controllers.gangs import Manifest
+from ganger.live.creation.added_tolerations import assumptions
+from ganger.live.creation.as_created import as_created
+from ganger.live.jobs.reader import JobPart, PodRole
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.jobs.view import JobView
+from ganger.live.queues.kueue.reading import has_queues
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.registry import checks_of
+from ganger.queries.why.checks.runner import findings_of
+from ganger.queries.why.trial.as_observed import as_observed
+from ganger.queries.why.trial.read_edits import read_edit
+from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.made_objects import with_pods
+from ganger.replay.comparing.submissions import Submission
+from ganger.replay.forking.forks import Fork
+from ganger.worker.batch import RequestOutcome
+from ganger.worker.cluster import USER
+
+MOST_PODS = 100
+"""Only so many single Pods of a change are judged one by one."""
+
+
+def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) -> list[Submission]:
+    """Returns the Pods without a controller, which are jobs of their own."""
+    if changed.state.observed is None:
+        return []
+    new = [each for each in outcomes if each.change == "created" and each.object is not None]
+    for each in new:
+        if each.kind.qualified in READER_OF:
+            _put_into_default_queue(changed, each)
+    records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
+    manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
+    pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
+    found = [_admit_pod(without, changed, pod) for pod in pods[:MOST_PODS]]
+    found += (
+        Submission(_ref_of(pod), (), 1, f"only {MOST_PODS} single Pods are checked")
+        for pod in pods[MOST_PODS:]
+    )
+    return list(_with_workloads(changed, found))
+
+
+def _put_into_default_queue(fork: Fork, job: RequestOutcome) -> None:
+    declared, state = READER_OF[job.kind.qualified].declared, fork.state
+    stored = state.read_objects[declared.name][job.key]
+    if (labelled := kueue.in_default_queue(state, stored.manifest)) is not None:
+        edit = read_edit(state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid)
+        fork.cluster.append(edit, actor=USER)
+
+
+def _admit_pod(without: Fork, fork: Fork, written: Manifest) -> Submission:
+    ref, state = _ref_of(written), fork.state
+    record, assumed = state.pods[ref.key], assumptions(state, written["spec"])
+    fork.cluster.append([_gone(record)], actor=USER)
+    if refusals := _refusals(fork, ref, written):
+        return Submission(ref, refusals, 1, "", assumed=assumed)
+    pod = as_created(state, ref.namespace, written)
+    if (labelled := kueue.in_default_queue(state, pod)) is not None:
+        pod, assumed = labelled, (kueue.IN_DEFAULT_QUEUE, *assumed)
+    queue = kueue.queue_of(pod)
+    if queue and has_queues(state):
+        fork.cluster.append(as_observed(case_in(fork, ref).trial(), [kueue.gated(pod)]), actor=USER)
+        return Submission(ref, (), 1, "", assumed=assumed)
+    case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
+    made = with_pods(case, pod, [pod], 1)
+    doubt = (
+        f"no ClusterQueue was read, so it is not known whether Kueue admits it to {queue}" if queue else ""
+    )
+    findings = made.findings
+    if made.blocked is None:
+        fork.cluster.append(made.events, actor=USER)
+        findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
+    return Submission(ref, findings, 1, made.doubt or doubt, assumed=assumed, blocked=made.blocked)
+
+
+def _is_lasting(finding: Finding) -> bool:
+    """Whether it can hold also for a Pod that gets a node in a fork."""
+    is_doubt = finding.status is Effect.UNKNOWN and not finding.code.endswith(".nothingFound")
+    return finding.stage is Stage.SCHEDULING and (is_doubt or finding.needs_change)
+
+
+def _with_workloads(fork: Fork, submissions: Sequence[Submission]) -> Iterator[Submission]:
+    """Let Kueue make the Workloads of the Pods that it has gated."""
+    groups: dict[tuple[str, str], list[Manifest]] = {}
+    for each in submissions:
+        if (record := fork.state.pods.get(each.ref.key)) is not None and record.spec.gates:
+            pod = _as_pod(fork.cluster.manifest_at(record.manifest))
+            if kueue.queue_of(pod) and has_queues(fork.state):
+                groups.setdefault(
+                    (each.ref.namespace, kueue.group_of(pod) or f"/{each.ref.name}"), []
+                ).append(pod)
+    doubts: dict[Ref, str] = {}
+    for pods in groups.values():
+        try:
+            workload = kueue.workload_for(fork.state, pods, fork.clock.now())
+        except ValueError as error:
+            doubts |= dict.fromkeys(map(_ref_of, pods), str(error))
+            continue
+        trial = case_in(fork, _ref_of(pods[0])).trial()
+        fork.cluster.append(as_observed(trial, [*filter(None, [workload]), *pods]), actor=USER)
+    return (each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in submissions)
+
+
+@dataclasses.dataclass(frozen=True)
+class _Uncreated(Case):
+    """A Pod that does not exist yet, seen as a job that lacks this one Pod."""
+
+    written: Manifest = dataclasses.field(default_factory=dict)
+
+    @classmethod
+    def of(cls, fork: Fork, ref: Ref, written: Manifest, original: Case | None = None) -> "_Uncreated":
+        forked_at = fork.branch.base.position
+        return cls(
+            fork.cluster,
+            fork.state,
+            fork.clock.now(),
+            ref,
+            forked_at=forked_at,
+            original=original,
+            written=written,
+        )
+
+    @cached_property
+    def job(self) -> JobView:
+        role = PodRole("main", 1, self.written)
+        return JobView(self.ref, (JobPart(self.ref, ""),), wanted=1, needed=1, missing=(role,))
+
+    @cached_property
+    def record(self) -> None:
+        return None
+
+
+def _refusals(fork: Fork, ref: Ref, pod: Manifest) -> list[Finding]:
+    case = _Uncreated.of(fork, ref, pod)
+    checks = (each for each in checks_of(Stage.CREATION) if each.applies(case) and not each.is_last_resort)
+    return [finding for check in checks for finding in check.run(case) if finding.needs_change]
+
+
+def _as_pod(manifest: Manifest) -> Manifest:
+    return {**manifest, "apiVersion": POD.api_version, "kind": POD.name}
+
+
+def _ref_of(pod: Manifest) -> Ref:
+    return Ref(POD.name, pod["metadata"]["namespace"], pod["metadata"]["name"])
+
+
+def _gone(pod: Pod) -> PodDeleted:
+    return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)
