@@ -63,6 +63,20 @@ class Manifests(Sequence[dict[str, Any]]):
         """File, document and line of the manifest that was read last; empty before the first."""
         return "" if self._reached is None else self._reached.place
 
+    def place_of(self, refusal: Refused) -> str:
+        """That of the only manifest which `refusal` names, else `place`."""
+        named = [each for each in self._documents if _is_named(each.value, refusal)]
+        return named[0].place if len(named) == 1 else self.place
+
+
+def _is_named(manifest: dict[str, Any], refusal: Refused) -> bool:
+    metadata = manifest.get("metadata")
+    if manifest.get("kind") != refusal.kind or not isinstance(metadata, dict):
+        return False
+    if not metadata.get("name") and isinstance(prefix := metadata.get("generateName"), str):
+        return refusal.name.startswith(prefix)
+    return metadata.get("name") == refusal.name
+
 
 def read_manifests(
     paths: Sequence[str | PastedText],
@@ -144,7 +158,7 @@ def naming_the_place(manifests: Manifests) -> Iterator[None]:
     except Refused as refusal:
         if not manifests.place:
             raise
-        raise CannotDo(f"{manifests.place}: {refusal}") from refusal
+        raise CannotDo(f"{manifests.place_of(refusal)}: {refusal}") from refusal
 
 
 def counted(kinds: Counter[str]) -> str:

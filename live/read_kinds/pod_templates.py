@@ -43,7 +43,7 @@ def template_fields(annotations: tuple[str, ...]) -> Fields:
         **FOR_CREATION,
         "containers": container,
         "initContainers": container,
-        "volumes": {**_fields_of(KeptVolume), "*": {}},
+        "volumes": {**_fields_of(KeptVolume), "csi": fields(names="driver"), "*": {}},
     }
     named = dict.fromkeys(
         (*COUNTED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), Value.NAME

@@ -1,24 +1,63 @@
 """Applies manifests to a fork, also those of kinds that ganger only reads."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import count
 from typing import Any
+from uuid import NAMESPACE_URL, uuid5
 
+from ganger.domain.admission.admit import Change
+from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
 from ganger.domain.findings.edits import PutObject
+from ganger.domain.state.state import State
+from ganger.live.jobs.pods_of_jobs import qualified_kind
+from ganger.live.read_kinds.declaration import ReadKind
 from ganger.queries.why.trial.read_edits import declared_for, read_edit, ref_of
 from ganger.queries.why.trial.trial import Trial
+from ganger.replay.comparing.applied_gangs import apply_gang, is_gang
+from ganger.replay.comparing.immutable_fields import as_updated
+from ganger.replay.comparing.manifest_checks import check_manifest
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster
 
 
 def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[RequestOutcome]:
     """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused."""
-    outcomes = cluster.apply([each for each in manifests if declared_for(each) is None])
-    for manifest in manifests:
-        if (declared := declared_for(manifest)) is None:
-            continue
-        state, key = cluster.state, ref_of(declared, manifest).key
-        change = "configured" if key in state.read_objects.get(declared.name, {}) else "created"
-        uid = Trial(cluster, state, cluster.clock.now()).new_uid()
-        cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(manifest), uid), actor=USER)
-        outcomes.append(RequestOutcome(declared.kind, key, change, manifest))
+    numbers = count()
+    named = [_with_name(cluster.state, each, numbers) for each in manifests]
+    for manifest in named:
+        check_manifest(manifest)
+    outcomes = cluster.apply([each for each in named if declared_for(each) is None and not is_gang(each)])
+    for manifest in named:
+        if is_gang(manifest):
+            outcomes.append(apply_gang(cluster, manifest))
+        elif (declared := declared_for(manifest)) is not None:
+            outcomes.append(_apply_read(cluster, declared, manifest))
     return outcomes
+
+
+def _with_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -> dict[str, Any]:
+    """`manifest` with a free name for its `generateName`. The same change gets the same names."""
+    metadata = manifest.get("metadata")
+    if not isinstance(metadata, dict) or metadata.get("name"):
+        return manifest
+    if not isinstance(prefix := metadata.get("generateName"), str) or not prefix:
+        return manifest
+    taken = state.read_objects.get(qualified_kind(manifest), state.pods)
+    names = (generated_name(prefix, str(uuid5(NAMESPACE_URL, str(number)))) for number in numbers)
+    name = next(
+        each for each in names if f"{metadata.get('namespace') or DEFAULT_NAMESPACE}/{each}" not in taken
+    )
+    return {**manifest, "metadata": {**metadata, "name": name}}
+
+
+def _apply_read(cluster: Cluster, declared: ReadKind, manifest: dict[str, Any]) -> RequestOutcome:
+    state, key = cluster.state, ref_of(declared, manifest).key
+    known = state.read_objects.get(declared.name, {}).get(key)
+    minor = 0 if state.observed is None else state.observed.minor
+    wanted, warnings = (
+        (manifest, []) if known is None else as_updated(declared, manifest, known.manifest, minor)
+    )
+    uid = Trial(cluster, state, cluster.clock.now()).new_uid()
+    cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER)
+    change: Change = "created" if known is None else "configured"
+    return RequestOutcome(declared.kind, key, change, manifest, tuple(warnings))

@@ -341,6 +341,11 @@ class PodSpec(Struct):
     workload_ref: PodWorkloadReference | None = None
 
 
+class PodTemplateSpec(Struct):
+    metadata: ObjectMeta | None = None
+    spec: PodSpec | None = None
+
+
 class PodStatus(Struct):
     observed_generation: Int64 | None = None
     phase: str | None = None

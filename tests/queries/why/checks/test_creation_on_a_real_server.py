@@ -1,5 +1,6 @@
 """What ganger predicts for the creation of Pods is what a real kube-apiserver does."""
 
+import json
 import re
 from collections import Counter
 from random import Random
@@ -7,9 +8,15 @@ from random import Random
 import pytest
 
 from ganger.domain.creation.pod_security import ENFORCE, violations
+from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.live.creation.refusals import creation_refusal
+from ganger.live.read_kinds.keeping import picked
+from ganger.queries.why.trial.read_edits import declared_for
+from ganger.replay.comparing.immutable_fields import as_updated
+from ganger.replay.comparing.manifest_checks import check_manifest
 from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
+from support.objects import submitted_manifests as submitted
 from support.questions.creating import case_of, creation_findings, job, spec_of
 from support.suite.rounds import rounds
 
@@ -284,3 +291,44 @@ def test_the_event_of_a_real_job_controller_agrees(tmp_path):
         True,
         "job-controller",
     )
+
+
+def _path_of(manifest):
+    prefix = "/api" if manifest["kind"] == "Pod" else "/apis"
+    return f"{prefix}/{manifest['apiVersion']}/namespaces/default/{manifest['kind'].lower()}s"
+
+
+def test_whatif_refuses_the_new_objects_that_the_server_refuses(server):
+    for kind, changes, field in submitted.NEW:
+        manifest = submitted.manifest(kind, changes)
+        answer = server.client.post(f"{_path_of(manifest)}?dryRun=All&fieldValidation=Strict", json=manifest)
+        assert answer.is_success == (field is None), (kind, changes, answer.text)
+        if answer.is_success:
+            check_manifest(answer.json())  # as `kubectl get` prints it
+
+
+def test_whatif_refuses_the_edits_that_the_server_refuses(server):
+    for number, (kind, before, changes, field) in enumerate(submitted.EDITS):
+        old, new = (submitted.manifest(kind, each, f"edit-{number}") for each in (before, before | changes))
+        stored = server.client.post(_path_of(old), json=old).json()
+        path, declared = f"{_path_of(old)}/edit-{number}", declared_for(old)
+        headers = {"Content-Type": "application/strategic-merge-patch+json"}
+        answer = server.client.patch(f"{path}?dryRun=All", json=_merge_patch(old, new), headers=headers)
+        assert answer.is_success == (field is None), (kind, changes, answer.text)
+        kept = json.loads(picked(declared, stored).body)
+        for same in (old, stored):
+            as_updated(declared, same, kept, 0)
+        if field is None:
+            as_updated(declared, new, kept, 0)
+        else:
+            with pytest.raises(BadRequest, match=re.escape(field)):
+                as_updated(declared, new, kept, 0)
+
+
+def _merge_patch(old, new):
+    """What `kubectl apply` sends, but with whole items of lists."""
+    if not (isinstance(old, dict) and isinstance(new, dict)):
+        return new
+    return {
+        key: _merge_patch(old.get(key), new.get(key)) for key in old | new if old.get(key) != new.get(key)
+    }

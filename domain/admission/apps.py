@@ -1,0 +1,53 @@
+"""Validates a new Deployment, ReplicaSet, StatefulSet or DaemonSet.
+
+Source: dry runs on Kubernetes 1.34.
+"""
+
+from collections.abc import Collection
+
+from ganger.domain.admission import faults, names
+from ganger.domain.admission.api_types import apps
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.admission.templates import (
+    choice_faults,
+    negative_faults,
+    pod_of,
+    selection_faults,
+    template_faults,
+)
+
+
+def set_faults(made: apps.ReplicaSet | apps.DaemonSet) -> Faults:
+    return _spec_faults(made.spec or apps.SelectedPods())
+
+
+def deployment_faults(deployment: apps.Deployment) -> Faults:
+    spec = deployment.spec or apps.DeploymentSpec()
+    yield from _spec_faults(spec)
+    if (strategy := spec.strategy) is not None:
+        yield from choice_faults("spec.strategy.type", strategy.type, ("Recreate", "RollingUpdate"))
+        if strategy.type == "Recreate" and strategy.rolling_update is not None:
+            rule = "may not be specified when strategy `type` is 'Recreate'"
+            yield faults.forbidden("spec.strategy.rollingUpdate", rule)
+
+
+def stateful_set_faults(made: apps.StatefulSet) -> Faults:
+    spec, name = made.spec or apps.StatefulSetSpec(), made.meta.name or ""
+    yield from _spec_faults(spec, [each.meta.name or "" for each in spec.volume_claim_templates or ()])
+    yield from choice_faults(
+        "spec.podManagementPolicy", spec.pod_management_policy, ("OrderedReady", "Parallel")
+    )
+    if not names.subdomain(name):
+        yield from (faults.invalid("metadata.name", name, text) for text in names.label(name))
+
+
+def _spec_faults(spec: apps.SelectedPods, claimed: Collection[str] = ()) -> Faults:
+    pod, at = pod_of(spec.template), "spec.template.spec.restartPolicy"
+    yield from negative_faults("spec", spec)
+    yield from selection_faults("spec", spec.selector, pod)
+    if spec.selector is not None and not (spec.selector.match_labels or spec.selector.match_expressions):
+        yield faults.invalid("spec.selector", {}, "must not be empty")
+    yield from (each for each in template_faults("spec.template", pod, claimed) if each.field != at)
+    yield from choice_faults(at, pod.asked.restart_policy, ("Always",))
+    if pod.asked.active_deadline_seconds is not None:
+        yield faults.forbidden("spec.template.spec.activeDeadlineSeconds", "not supported in this kind")

@@ -1,0 +1,127 @@
+"""Validates a new Job or CronJob. Source: Kubernetes 1.37, pkg/apis/batch/validation."""
+
+from typing import Final
+
+from ganger.domain.admission import faults, names
+from ganger.domain.admission.api_types.batch import CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec
+from ganger.domain.admission.api_types.core import Pod
+from ganger.domain.admission.claims.checks import Faults, items_at
+from ganger.domain.admission.templates import (
+    choice_faults,
+    negative_faults,
+    pod_of,
+    selection_faults,
+    template_faults,
+)
+
+GENERATED_LABELS: Final = frozenset(
+    prefix + name for prefix in ("", "batch.kubernetes.io/") for name in ("controller-uid", "job-name")
+)
+"""The API server writes them into the template of a Job."""
+
+INDEXED: Final = "Indexed"
+NON_INDEXED: Final = "NonIndexed"
+
+_ACTIONS: Final = ("Count", "FailIndex", "FailJob", "Ignore")
+_LONGEST_CRON_JOB_NAME: Final = 52
+_CRON_FIELDS: Final = 5
+
+
+def job_faults(job: Job) -> Faults:
+    """A generated selector is taken with any uid, so that what `kubectl get` has printed is valid."""
+    spec, name = job.spec or JobSpec(), job.meta.name or ""
+    pod = pod_of(spec.template)
+    yield from _spec_faults("spec", spec, pod)
+    if spec.manual_selector:
+        yield from selection_faults("spec", spec.selector, pod)
+    elif spec.selector is not None and not GENERATED_LABELS.issuperset(spec.selector.match_labels or ()):
+        rule = "`selector` not auto-generated: remove it, or set manualSelector"
+        yield faults.invalid("spec.selector", spec.selector.dump(), rule)
+    if names.subdomain(name):
+        return
+    if not spec.manual_selector:  # the name becomes the value of a label
+        yield from (faults.invalid("metadata.name", name, text) for text in names.label_value(name))
+    host = f"{name}-{(spec.completions or 0) - 1}"
+    if spec.completion_mode == INDEXED and (spec.completions or 0) > 0 and names.label(host):
+        yield faults.invalid("metadata.name", name, f"the hostname of its last Pod is no DNS label: {host}")
+
+
+def cron_job_faults(cron_job: CronJob) -> Faults:
+    spec, name = cron_job.spec or CronJobSpec(), cron_job.meta.name or ""
+    if not spec.schedule:
+        yield faults.required("spec.schedule")
+    elif (
+        not spec.schedule.startswith(("@", "TZ=", "CRON_TZ=")) and len(spec.schedule.split()) != _CRON_FIELDS
+    ):
+        yield faults.invalid("spec.schedule", spec.schedule, f"must have {_CRON_FIELDS} fields")
+    yield from negative_faults("spec", spec)
+    yield from choice_faults(
+        "spec.concurrencyPolicy", spec.concurrency_policy, ("Allow", "Forbid", "Replace")
+    )
+    job = (spec.job_template or JobTemplateSpec()).spec or JobSpec()
+    yield from _spec_faults("spec.jobTemplate.spec", job, pod_of(job.template))
+    if job.selector is not None:
+        rule = "`selector` will be auto-generated"
+        yield faults.invalid("spec.jobTemplate.spec.selector", job.selector.dump(), rule)
+    if len(name) > _LONGEST_CRON_JOB_NAME:
+        yield faults.invalid(
+            "metadata.name", name, f"must be no more than {_LONGEST_CRON_JOB_NAME} characters"
+        )
+
+
+def _spec_faults(path: str, spec: JobSpec, pod: Pod) -> Faults:
+    yield from negative_faults(path, spec)
+    yield from _index_faults(path, spec)
+    yield from _failure_faults(path, spec)
+    yield from _gang_faults(f"{path}.scheduling.schedulingPolicy", spec)
+    at, policy = f"{path}.template.spec.restartPolicy", pod.asked.restart_policy
+    yield from (each for each in template_faults(f"{path}.template", pod) if each.field != at)
+    if policy == "Always":
+        yield faults.required(at, 'valid values: "OnFailure", "Never"')
+    elif policy == "OnFailure" and spec.pod_failure_policy is not None:
+        yield faults.invalid(at, policy, 'only "Never" is supported when podFailurePolicy is specified')
+    else:
+        yield from choice_faults(at, policy, ("OnFailure", "Never"))
+
+
+def _index_faults(path: str, spec: JobSpec) -> Faults:
+    yield from choice_faults(f"{path}.completionMode", spec.completion_mode, (NON_INDEXED, INDEXED))
+    if spec.max_failed_indexes is not None and spec.backoff_limit_per_index is None:
+        yield faults.required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified")
+    if spec.completion_mode != INDEXED:
+        given = spec.dump()
+        for field in ("backoffLimitPerIndex", "maxFailedIndexes", "successPolicy"):
+            if field in given:
+                yield faults.invalid(f"{path}.{field}", given[field], "requires indexed completion mode")
+    elif spec.completions is None and spec.parallelism is not None:  # without both, both are 1
+        yield faults.required(f"{path}.completions", f"when completion mode is {INDEXED}")
+    elif spec.completions is not None and (spec.max_failed_indexes or 0) > spec.completions:
+        rule = "must be less than or equal to completions"
+        yield faults.invalid(f"{path}.maxFailedIndexes", spec.max_failed_indexes, rule)
+
+
+def _failure_faults(path: str, spec: JobSpec) -> Faults:
+    policy = spec.pod_failure_policy
+    supported = ("Failed", "TerminatingOrFailed") if policy is None else ("Failed",)
+    yield from choice_faults(f"{path}.podReplacementPolicy", spec.pod_replacement_policy, supported)
+    for at, rule in items_at(f"{path}.podFailurePolicy.rules", policy.rules if policy else None):
+        if rule.action not in _ACTIONS:
+            yield faults.not_supported(f"{at}.action", rule.action or "", _ACTIONS)
+        elif rule.action == "FailIndex" and spec.backoff_limit_per_index is None:
+            yield faults.invalid(f"{at}.action", rule.action, "requires the backoffLimitPerIndex to be set")
+        members = {"onExitCodes": rule.on_exit_codes, "onPodConditions": rule.on_pod_conditions}
+        yield from faults.exactly_one(at, [name for name, each in members.items() if each], list(members))
+
+
+def _gang_faults(path: str, spec: JobSpec) -> Faults:
+    if spec.scheduling is None or (policy := spec.scheduling.scheduling_policy) is None:
+        return
+    yield from faults.exactly_one(path, list(policy.dump(unknown=False)), ("basic", "gang"))
+    if policy.gang is None or (least := policy.gang.min_count) is None:
+        return
+    parallelism = 1 if spec.parallelism is None else spec.parallelism
+    if least < 1:
+        yield faults.not_at_least(f"{path}.gang.minCount", least, 1)
+    elif least > parallelism:
+        rule = f"must not be greater than parallelism ({parallelism})"
+        yield faults.invalid(f"{path}.gang.minCount", least, rule)

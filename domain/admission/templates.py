@@ -1,0 +1,90 @@
+"""Validates the Pod template of a controller, and the selector of its Pods.
+
+Source: Kubernetes 1.34, pkg/apis/core/validation and pkg/apis/apps/validation.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import replace
+
+from ganger.domain.admission import faults, names
+from ganger.domain.admission.api_types import meta
+from ganger.domain.admission.api_types.core import Container, Pod, PodSpec, PodTemplateSpec
+from ganger.domain.admission.api_types.meta import LabelSelector, ObjectMeta
+from ganger.domain.admission.api_types.structs import Struct, json_name
+from ganger.domain.admission.claims.checks import Faults, items_at, optional_name
+from ganger.domain.admission.pods import containers_with_paths, pod_faults, set_defaults
+from ganger.domain.kube.node_selectors import label_selector_of, selects
+
+_PULL_POLICIES = ("Always", "IfNotPresent", "Never")
+_DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
+
+
+def pod_of(template: PodTemplateSpec | None) -> Pod:
+    """A Pod of `template`, with its defaults. It shares nothing with the template."""
+    given = template or PodTemplateSpec()
+    written = given.metadata or ObjectMeta()
+    metadata = {"name": "a", "namespace": "a", "labels": written.labels, "annotations": written.annotations}
+    pod = Pod.read({"metadata": metadata, "spec": (given.spec or PodSpec()).dump()})
+    set_defaults(pod)
+    return pod
+
+
+def template_faults(path: str, pod: Pod, claimed: Collection[str] = ()) -> Faults:
+    """The errors in the template of `pod`, at `path`. Its controller adds the volumes that are `claimed`."""
+    for fault in (*pod_faults(pod), *runtime_faults(pod.asked, claimed)):
+        yield replace(fault, field=f"{path}.{fault.field}")
+
+
+def runtime_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
+    """The common errors in the fields of a Pod that no scheduler reads."""
+    volumes = {*claimed, *(volume.name or "" for volume in spec.volumes or ())}
+    for path, container in containers_with_paths(spec):
+        yield from _container_faults(path, container, volumes)
+    yield from choice_faults("spec.dnsPolicy", spec.dns_policy, _DNS_POLICIES)
+    yield from optional_name("spec.serviceAccountName", spec.service_account_name or None, names.subdomain)
+    yield from optional_name("spec.runtimeClassName", spec.runtime_class_name or None, names.subdomain)
+    yield from optional_name("spec.hostname", spec.hostname or None, names.label)
+    yield from optional_name("spec.subdomain", spec.subdomain or None, names.label)
+
+
+def _container_faults(path: str, container: Container, volumes: Collection[str]) -> Faults:
+    yield from choice_faults(f"{path}.imagePullPolicy", container.image_pull_policy, _PULL_POLICIES)
+    for at, variable in items_at(f"{path}.env", container.env):
+        if not variable.name:
+            yield faults.required(f"{at}.name")
+        if variable.value and variable.value_from is not None:
+            yield faults.invalid(f"{at}.valueFrom", "", "may not be specified when `value` is not empty")
+    mounted: set[str] = set()
+    for at, mount in items_at(f"{path}.volumeMounts", container.volume_mounts):
+        if mount.name not in volumes:
+            yield faults.not_found(f"{at}.name", mount.name or "", "must be the name of a volume of the Pod")
+        if not mount.mount_path:
+            yield faults.required(f"{at}.mountPath")
+        elif mount.mount_path in mounted:
+            yield faults.invalid(f"{at}.mountPath", mount.mount_path, "must be unique")
+        mounted.add(mount.mount_path or "")
+
+
+def selection_faults(path: str, selector: LabelSelector | None, pod: Pod) -> Faults:
+    """The errors in the `selector` of the spec at `path`, whose template makes `pod`."""
+    labels = pod.meta.labels or {}
+    if selector is None:
+        yield faults.required(f"{path}.selector")
+    elif found := meta.selector_faults(f"{path}.selector", selector):
+        yield from found
+    elif not selects(label_selector_of(selector.dump()), labels):
+        rule = "`selector` does not match template `labels`"
+        yield faults.invalid(f"{path}.template.metadata.labels", labels, rule)
+
+
+def choice_faults(path: str, value: str | None, supported: Sequence[str]) -> Faults:
+    """The error if `value` is set, and is not `supported`."""
+    if value and value not in supported:
+        yield faults.not_supported(path, value, supported)
+
+
+def negative_faults(path: str, spec: Struct) -> Faults:
+    """The errors in the numbers that are fields of `spec`: none may be negative."""
+    for name, value in vars(spec).items():
+        if isinstance(value, int) and value < 0:
+            yield faults.not_at_least(f"{path}.{json_name(name)}", value, 0)

@@ -1,0 +1,147 @@
+"""`whatif` refuses what an API server refuses, and answers for what it takes."""
+
+import json
+import re
+
+import pytest
+
+from ganger.domain.errors import BadRequest
+from ganger.live.read_kinds.keeping import picked
+from ganger.queries.why.trial.read_edits import declared_for
+from ganger.replay.comparing.immutable_fields import as_updated
+from ganger.replay.comparing.manifest_checks import check_manifest
+from support.commands.cli_world import Ganger
+from support.objects.submitted_manifests import EDITS, GPU, MAIN, NEW, POD, SUSPENDED, manifest, volume
+
+ROOM = {GPU: "4", "cpu": "8", "memory": "8Gi", "pods": "9"}
+NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": {"allocatable": ROOM}}
+
+
+def updated(new, old, minor=0):
+    declared = declared_for(new)
+    return as_updated(declared, new, json.loads(picked(declared, old).body), minor)
+
+
+@pytest.fixture
+def whatif(tmp_path, capsys, monkeypatch):
+    def run(manifests, *options, there=()):
+        dump, change = tmp_path / "cluster.json", tmp_path / "change.yaml"
+        dump.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [NODE, *there]}))
+        change.write_text("\n---\n".join(map(json.dumps, manifests)).replace('{"api', '# a\n{"api'))
+        return Ganger(capsys, monkeypatch)("whatif", "-f", str(change), "--from", str(dump), *options)
+
+    return run
+
+
+def starts(told):
+    return [(each["name"], each["starts"]) for each in json.loads(told[1])["submitted"]]
+
+
+@pytest.mark.parametrize(("kind", "changes", "field"), NEW)
+def test_a_new_object(kind, changes, field):
+    if field is None:
+        check_manifest(manifest(kind, changes))
+    else:
+        with pytest.raises(BadRequest, match=f"{re.escape(field)}: "):
+            check_manifest(manifest(kind, changes))
+
+
+@pytest.mark.parametrize(("kind", "before", "changes", "field"), EDITS)
+def test_an_edit(kind, before, changes, field):
+    new, old = manifest(kind, before | changes), manifest(kind, before)
+    if field is None:
+        updated(new, old)
+    else:
+        with pytest.raises(BadRequest, match=f"{re.escape(field)}: .* immutable"):
+            updated(new, old)
+
+
+def test_fields_of_newer_versions_are_taken():
+    gang = {"schedulingPolicy": {"gang": {}}, "schedulingConstraints": {"topology": [{"key": "rack"}]}}
+    newer = manifest("Job", {"spec.scheduling": gang, **volume(emptyDir={"mode": 511})})
+    newer["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["bindMountOptions"] = ["noexec"]
+    check_manifest(newer)
+
+
+def test_a_gang_larger_than_its_job_is_refused():
+    with pytest.raises(BadRequest, match="minCount: Invalid value: 2: must not be greater than parallelism"):
+        check_manifest(manifest("Job", {"spec.scheduling.schedulingPolicy.gang.minCount": 2}))
+
+
+def test_the_resources_of_a_suspended_job_can_change_since_1_36():
+    old, new = manifest("Job", SUSPENDED), manifest("Job", {**SUSPENDED, f"{MAIN}.resources.limits.cpu": 2})
+    assert updated(new, old, 36) == (new, [])
+    assert "before Kubernetes 1.36" in updated(new, old)[1][0]
+    with pytest.raises(BadRequest, match="immutable"):
+        updated(new, old, 35)
+
+
+def test_what_kueue_wrote_into_a_job_stays():
+    queued = {"metadata.labels": {"kueue.x-k8s.io/queue-name": "a"}}
+    admitted = manifest("Job", {**queued, f"{POD}.nodeSelector.pool": "a"})
+    wanted, _ = updated(manifest("Job", queued), admitted)
+    assert wanted["spec"]["template"]["spec"]["nodeSelector"] == {"pool": "a"}
+    with pytest.raises(BadRequest, match="immutable"):
+        updated(manifest("Job", {**queued, f"{POD}.nodeSelector.pool": "b"}), admitted)
+
+
+@pytest.mark.parametrize("text", ["${X}", "$X", "{{ .Values.x }}", "<image>"])
+@pytest.mark.parametrize(
+    "path", [f"{MAIN}.image", "metadata.name", "spec.parallelism", f"{POD}.nodeSelector.a"]
+)
+def test_a_placeholder_is_named(path, text):
+    with pytest.raises(BadRequest, match="must not be a placeholder") as refusal:
+        check_manifest(manifest("Job", {path: text}))
+    assert [each.field for each in refusal.value.causes] == [path.replace(".0", "[0]")]
+
+
+def test_argo_fills_in_its_own_placeholders():
+    spec = {
+        "entrypoint": "a",
+        "templates": [{"name": "a", "container": {"image": "{{inputs.parameters.i}}"}}],
+    }
+    check_manifest(
+        {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "a"}, "spec": spec}
+    )
+
+
+def test_a_million_pods_get_one_line_with_their_document(whatif):
+    huge = manifest("Job", {"spec.parallelism": 10**6, "spec.completions": 10**6}, "huge")
+    code, out, err = whatif([huge, manifest("Job")])
+    assert (code, out) == (2, "")
+    assert re.search(
+        r"change.yaml, document 1, .* spec.parallelism: .* at most 20,000$", err.splitlines()[-1]
+    )
+
+
+def test_a_job_that_exists_must_be_deleted_first(whatif):
+    there, new = [manifest("Job")], [manifest("Job", {f"{MAIN}.image": "j"})]
+    code, _, err = whatif(new, there=there)
+    assert (code, "immutable" in err) == (2, True)
+    assert starts(whatif(new, "--delete", "job/train", "-o", "json", there=there)) == [("train", True)]
+
+
+def test_volumes_without_claims_get_an_answer(whatif):
+    sources = {
+        "csi": {"driver": "bucket.example.com", "volumeAttributes": {"bucket": "b"}},
+        "nfs": {"server": "s", "path": "/"},
+        "image": {"reference": "i"},
+        "iscsi": {"targetPortal": "p", "iqn": "iqn.2001-04.com.example:a", "lun": 0},
+        "rbd": {"monitors": ["m"], "image": "i"},
+        "projected": {"sources": []},
+    }
+    volumes = [{"name": name, name: source} for name, source in sources.items()]
+    assert starts(whatif([manifest("Job", {f"{POD}.volumes": volumes})], "-o", "json")) == [("train", True)]
+
+
+def test_generated_names_are_new_and_the_same_each_time(whatif):
+    jobs = [manifest("Job", {"metadata": {"generateName": "train-"}, f"{MAIN}.image": "j"})] * 2
+    first, again = (starts(whatif(jobs, "-o", "json", there=[manifest("Job")])) for _ in range(2))
+    assert first == again
+    assert len(set(first)) == 2
+    assert all(re.fullmatch(r"train-\w{5}", name) and verdict for name, verdict in first)
+
+
+def test_a_pod_gets_a_generated_name(whatif):
+    code, out, _ = whatif([manifest("Pod", {"metadata": {"generateName": "one-"}})])
+    assert (code, bool(re.search(r"Pod/default/one-\w{5} created", out))) == (1, True)
