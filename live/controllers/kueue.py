@@ -6,7 +6,7 @@ Source: Kueue 0.19, ApplyDefaultLocalQueue, the Pod webhook, and the default con
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
 from ganger.live.jobs.manifests import Section
@@ -69,15 +69,18 @@ def group_of(pod: Mapping[str, Any]) -> str:
     return metadata.at("annotations").text(_GROUP_NAME) or metadata.at("labels").text(_GROUP_NAME)
 
 
-def workload_for(state: State, pods: Sequence[Mapping[str, Any]], now: int) -> Manifest | None:
-    """That of a Pod or of one group of Pods, which is the newest in its queue. None until all Pods exist.
+def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) -> Manifest:
+    """That of a Pod or of one group of Pods.
 
-    Raises ValueError if its WorkloadPriorityClass is not known.
+    Raises ValueError, with a clause, if it is not known.
     """
     first, own = pods[0], pods[0]["metadata"]
     size = Section(first).at("metadata", "annotations").text(_GROUP_SIZE)
     if group_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
-        return None
+        raise ValueError(f"only {len(pods)} of the {size} Pods of its group {group_of(first)} were given")
+    name = group_of(first) or f"pod-{own['name'][:240]}"
+    if f"{own['namespace']}/{name}" in state.groups:
+        raise ValueError(f"a Workload or a PodGroup with the name {name} exists already")
     priority, priorities = first["spec"].get("priority") or 0, kueue_reading(state).priorities
     if named := Section(first).at("metadata", "labels").text(PRIORITY_LABEL):
         if named not in priorities:
@@ -95,10 +98,10 @@ def workload_for(state: State, pods: Sequence[Mapping[str, Any]], now: int) -> M
         for index, some in enumerate(alike.values())
     ]
     metadata = {
-        "name": group_of(first) or f"pod-{own['name'][:240]}",
+        "name": name,
         "namespace": own["namespace"],
         "uid": f"{own['uid']}.workload",
-        "creationTimestamp": rfc3339(now + SECOND),  # it has whole seconds
+        "creationTimestamp": rfc3339(created),
         "ownerReferences": [owner_reference(pod, pod["metadata"]["uid"]) for pod in pods],
     }
     kind, spec = KUEUE_WORKLOAD.kind, {"queueName": queue_of(first), "priority": priority, "podSets": sets}

@@ -1,5 +1,6 @@
 """What Kueue would do in a fork, by ganger's model of it, until nothing changes any more."""
 
+import dataclasses
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 
@@ -13,9 +14,10 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.job_workloads import workload_of
 from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.live.queues.kueue.topology import TopologyRoom
-from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.trial.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.replay.forking.forks import Fork
+from ganger.worker.object_views import record_of
 
 
 class KueueTurns(NamedTuple):
@@ -52,6 +54,14 @@ class KueueTurns(NamedTuple):
 def case_in(fork: Fork, ref: Ref) -> Case:
     """`ref` in `fork` as that is now."""
     return Case(fork.cluster, fork.state, fork.clock.now(), ref, forked_at=fork.branch.base.position)
+
+
+def case_beside(without: Fork, case: Case) -> Case:
+    """`case` with its `original` in the fork `without` the change. A new Pod or group has none."""
+    ref = case.ref
+    if ref.kind in SCHEDULED_KINDS and record_of(without.state, ref.kind, ref.key) is None:
+        return case
+    return dataclasses.replace(case, original=case_in(without, ref))
 
 
 def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:

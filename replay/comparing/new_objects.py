@@ -4,13 +4,15 @@ Its API server completes or refuses the Pods, Kueue's webhooks put them into a q
 """
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
+from typing import Final
 
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Pod
 from ganger.live.controllers import kueue
@@ -26,6 +28,7 @@ from ganger.queries.why.checks.registry import checks_of
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.trial.as_observed import as_observed
 from ganger.queries.why.trial.read_edits import read_edit
+from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.kueue_turns import case_in
 from ganger.replay.comparing.made_objects import with_pods
 from ganger.replay.comparing.submissions import Submission
@@ -33,7 +36,7 @@ from ganger.replay.forking.forks import Fork
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER
 
-MOST_PODS = 100
+MOST_PODS: Final = 100
 """Only so many single Pods of a change are judged one by one."""
 
 
@@ -48,12 +51,16 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
     pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
-    found = [_admit_pod(without, changed, pod) for pod in pods[:MOST_PODS]]
-    found += (
-        Submission(_ref_of(pod), (), 1, f"only {MOST_PODS} single Pods are checked")
-        for pod in pods[MOST_PODS:]
-    )
-    return list(_with_workloads(changed, found))
+    gated: list[Manifest] = []
+    found = [_admit_pod(without, changed, pod, gated.append) for pod in pods[:MOST_PODS]]
+    doubts = dict(_add_with_workloads(changed, gated))
+    return [
+        *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in found),
+        *(
+            Submission(_ref_of(pod), (), 1, f"only {MOST_PODS} single Pods are checked")
+            for pod in pods[MOST_PODS:]
+        ),
+    ]
 
 
 def _put_into_default_queue(fork: Fork, job: RequestOutcome) -> None:
@@ -64,7 +71,8 @@ def _put_into_default_queue(fork: Fork, job: RequestOutcome) -> None:
         fork.cluster.append(edit, actor=USER)
 
 
-def _admit_pod(without: Fork, fork: Fork, written: Manifest) -> Submission:
+def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None]) -> Submission:
+    """Replace the Pod in `fork` by what its cluster makes of it. If Kueue gates it, `gate` gets it."""
     ref, state = _ref_of(written), fork.state
     record, assumed = state.pods[ref.key], assumptions(state, written["spec"])
     fork.cluster.append([_gone(record)], actor=USER)
@@ -75,7 +83,7 @@ def _admit_pod(without: Fork, fork: Fork, written: Manifest) -> Submission:
         pod, assumed = labelled, (kueue.IN_DEFAULT_QUEUE, *assumed)
     queue = kueue.queue_of(pod)
     if queue and has_queues(state):
-        fork.cluster.append(as_observed(case_in(fork, ref).trial(), [kueue.gated(pod)]), actor=USER)
+        gate(kueue.gated(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
     case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
     made = with_pods(case, pod, [pod], 1)
@@ -95,26 +103,20 @@ def _is_lasting(finding: Finding) -> bool:
     return finding.stage is Stage.SCHEDULING and (is_doubt or finding.needs_change)
 
 
-def _with_workloads(fork: Fork, submissions: Sequence[Submission]) -> Iterator[Submission]:
-    """Let Kueue make the Workloads of the Pods that it has gated."""
+def _add_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:
+    """Yields the Pods that stay out of `fork` since their Workload is not known, each with the reason."""
     groups: dict[tuple[str, str], list[Manifest]] = {}
-    for each in submissions:
-        if (record := fork.state.pods.get(each.ref.key)) is not None and record.spec.gates:
-            pod = _as_pod(fork.cluster.manifest_at(record.manifest))
-            if kueue.queue_of(pod) and has_queues(fork.state):
-                groups.setdefault(
-                    (each.ref.namespace, kueue.group_of(pod) or f"/{each.ref.name}"), []
-                ).append(pod)
-    doubts: dict[Ref, str] = {}
-    for pods in groups.values():
+    for pod in gated:
+        ref = _ref_of(pod)
+        groups.setdefault((ref.namespace, kueue.group_of(pod) or ref.key), []).append(pod)
+    for turn, pods in enumerate(groups.values(), 1):  # the times of objects have whole seconds
         try:
-            workload = kueue.workload_for(fork.state, pods, fork.clock.now())
+            workload = kueue.workload_for(fork.state, pods, fork.clock.now() + turn * SECOND)
         except ValueError as error:
-            doubts |= dict.fromkeys(map(_ref_of, pods), str(error))
-            continue
-        trial = case_in(fork, _ref_of(pods[0])).trial()
-        fork.cluster.append(as_observed(trial, [*filter(None, [workload]), *pods]), actor=USER)
-    return (each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in submissions)
+            yield from ((_ref_of(pod), str(error)) for pod in pods)
+        else:
+            trial = Trial(fork.cluster, fork.state, fork.clock.now())
+            fork.cluster.append(as_observed(trial, [workload, *pods]), actor=USER)
 
 
 @dataclasses.dataclass(frozen=True)

@@ -3,7 +3,6 @@
 A fork has no controller for jobs. The Pods of a job are made once, if no stage before scheduling stops it.
 """
 
-import dataclasses
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
@@ -28,7 +27,7 @@ from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.remedies.judging import doubts_placement
 from ganger.queries.why.trial.queue_placing import QueuePlacing
 from ganger.queries.why.trial.read_edits import declared_for
-from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.kueue_turns import case_beside, case_in
 from ganger.replay.comparing.made_objects import objects_of_job
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.forking.forks import Fork
@@ -160,7 +159,7 @@ def submitted(
 
     `written` is the job as its user wrote it.
     """
-    case = dataclasses.replace(case_in(fork, ref), original=case_in(without, ref))
+    case = case_beside(without, case_in(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
     found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
     findings = [each for each in found if each.needs_change or each.status is Effect.UNKNOWN]

@@ -1,0 +1,208 @@
+"""A submitted job gets the Pods and groups that its controllers would make."""
+
+import pytest
+
+from ganger.replay.comparing.applying import apply_any
+from ganger.replay.comparing.whatif import whatif
+from ganger.testing.manifests import GPU, group, node, pod, within
+from support.questions.asking import answer
+from support.running.observed import added, observed
+
+KUEUE, VOLCANO = "kueue.x-k8s.io/v1beta2", "scheduling.volcano.sh/v1beta1"
+QUEUE = "kueue.x-k8s.io/queue-name"
+
+
+def thing(api, kind, name, spec=None, namespace="default", **metadata):
+    metadata = {"name": name, **({"namespace": namespace} if namespace else {}), **metadata}
+    return {"apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec or {}}
+
+
+def spec_of(gpus, **fields):
+    container = {"name": "main", "image": "app", "resources": {"limits": {GPU: str(gpus)} if gpus else {}}}
+    return {"restartPolicy": "Never", "containers": [container], **fields}
+
+
+def job(pods, gpus, *, of_job=(), of_pods=(), own=(), **fields):
+    template = {"metadata": dict(of_pods), "spec": spec_of(gpus, **fields)}
+    spec = {"parallelism": pods, "completions": pods, "template": template, **dict(own)}
+    return thing("batch/v1", "Job", "train", spec, **dict(of_job))
+
+
+def single(name, gpus, *, scheduler=None, **metadata):
+    return thing("v1", "Pod", name, spec_of(gpus, schedulerName=scheduler), **metadata)
+
+
+def cluster_of(*objects, gpus=8):
+    """Two racks with one node each. A Pod of each scheduler shows that it runs."""
+    nodes = [node(f"n{each}", cpu="64", gpu=gpus, labels={"rack": f"r{each}"}) for each in range(2)]
+    names = ("default-scheduler", "volcano", "kai-scheduler", "plugins")
+    probes = [pod(name, node="n0", namespace="default", schedulerName=name) for name in names]
+    running = [each | {"status": {"phase": "Running"}} for each in probes]
+    return [*nodes, thing("v1", "Namespace", "default", namespace=""), *running, *objects]
+
+
+def kueue(gpus, local_queue="main"):
+    flavor = {"name": "any", "resources": [{"name": GPU, "nominalQuota": gpus}]}
+    spec = {"namespaceSelector": {}, "resourceGroups": [{"coveredResources": [GPU], "flavors": [flavor]}]}
+    return [
+        thing(KUEUE, "ResourceFlavor", "any", namespace=""),
+        thing(KUEUE, "ClusterQueue", "birch", spec, namespace=""),
+        thing(KUEUE, "LocalQueue", local_queue, {"clusterQueue": "birch"}),
+    ]
+
+
+def volcano_queues(gpus):
+    specs = {"default": {}, "small": {"capability": {GPU: gpus}}}
+    return [thing(VOLCANO, "Queue", name, spec, namespace="") for name, spec in specs.items()]
+
+
+def kai_queue(name, *, limit=-1, quota=-1):
+    free = {"quota": -1, "limit": -1, "overQuotaWeight": 1}
+    resources = {"cpu": free, "memory": free, "gpu": free | {"quota": quota, "limit": limit}}
+    return thing("scheduling.run.ai/v2", "Queue", name, {"resources": resources}, namespace="")
+
+
+@pytest.fixture
+def submit(tmp_path):
+    def submitted(objects, *manifests):
+        with observed(tmp_path, added(*objects), listed=True) as cluster:
+            return whatif(cluster, lambda fork: apply_any(fork, manifests)).submitted
+
+    return submitted
+
+
+def verdict(submitted):
+    (one,) = submitted
+    return one.starts, next((each.code for each in one.findings if one.starts is False), None)
+
+
+IN_RACK = {
+    "schedulingPolicy": {"gang": {"minCount": 2}},
+    "schedulingConstraints": {"topology": [{"key": "rack"}]},
+}
+
+
+@pytest.mark.parametrize(("gpus", "expected"), [(4, (True, None)), (8, (False, "scheduling.topology"))])
+@pytest.mark.parametrize("where", ["submitted", "in the cluster", "spec.scheduling"])
+def test_a_gang_stays_in_its_rack(submit, where, gpus, expected):
+    gang = group("gang", 2, namespace="default", **within("rack"))
+    named = job(2, gpus, schedulingGroup={"podGroupName": "gang"})
+    objects, manifests = {
+        "submitted": ([], [gang, named]),
+        "in the cluster": ([gang], [named]),
+        "spec.scheduling": ([], [job(2, gpus, own={"scheduling": IN_RACK})]),
+    }[where]
+    assert verdict(submit(cluster_of(*objects), *manifests)) == expected
+
+
+def test_why_keeps_the_pods_that_a_suspended_job_lacks_in_their_rack():
+    suspended = job(2, 8, own={"scheduling": IN_RACK, "suspend": True})
+    told = answer(cluster_of(suspended), "Job/default/train")
+    assert any("racks fit" in clause for each in told.findings for clause in each.clauses)
+
+
+@pytest.mark.parametrize(("minimum", "starts"), [(2, True), (3, False)])
+@pytest.mark.parametrize("api", ["scheduling.x-k8s.io/v1alpha1", VOLCANO])
+def test_the_minimum_of_a_submitted_pod_group_of_another_system_counts(submit, api, minimum, starts):
+    naming = {"labels": {"scheduling.x-k8s.io/pod-group": "gang"}}, "plugins"
+    if api == VOLCANO:
+        naming = {"annotations": {"scheduling.k8s.io/group-name": "gang"}}, "volcano"
+    manifests = (
+        thing(api, "PodGroup", "gang", {"minMember": minimum}),
+        job(3, 8, of_pods=naming[0], schedulerName=naming[1]),
+    )
+    assert verdict(submit(cluster_of(*volcano_queues(99)), *manifests))[0] is starts
+
+
+@pytest.mark.parametrize(("capability", "expected"), [(4, (False, "queue.overLimit")), (8, (True, None))])
+@pytest.mark.parametrize("kind", ["Volcano's Job", "Job"])
+def test_a_queue_of_volcano_is_asked_for_all_pods(submit, kind, capability, expected):
+    tasks = [{"name": "w", "replicas": 2, "template": {"spec": spec_of(4)}}]
+    manifest = thing("batch.volcano.sh/v1alpha1", "Job", "train", {"queue": "small", "tasks": tasks})
+    if kind == "Job":
+        notes = {"annotations": {"scheduling.volcano.sh/queue-name": "small"}}
+        manifest = job(2, 4, of_pods=notes, schedulerName="volcano")
+    assert verdict(submit(cluster_of(*volcano_queues(capability)), manifest)) == expected
+
+
+@pytest.mark.parametrize(
+    ("queue", "labels", "expected"),
+    [
+        pytest.param(kai_queue("a", limit=4), {}, (False, "queue.overLimit"), id="over the limit"),
+        pytest.param(kai_queue("a", limit=8, quota=0), {}, (True, None), id="over the quota"),
+        pytest.param(
+            kai_queue("a", quota=0),
+            {"kai.scheduler/preemptibility": "non-preemptible"},
+            (False, "queue.overLimit"),
+            id="over the quota, and not preemptible",
+        ),
+        pytest.param(kai_queue("b"), {}, (False, "queue.unusable"), id="no such Queue"),
+    ],
+)
+def test_a_queue_of_kai_is_asked_for_all_pods(submit, queue, labels, expected):
+    manifest = job(
+        2, 4, of_job={"labels": {"kai.scheduler/queue": "a", **labels}}, schedulerName="kai-scheduler"
+    )
+    assert verdict(submit(cluster_of(queue), manifest)) == expected
+
+
+@pytest.mark.parametrize(("gpus", "starts"), [("0", False), (1, True)])
+def test_a_part_of_a_gpu_needs_a_gpu(submit, gpus, starts):
+    manifest = job(1, 0, of_pods={"annotations": {"gpu-fraction": "0.5"}}, schedulerName="kai-scheduler")
+    assert verdict(submit(cluster_of(kai_queue("default-queue"), gpus=gpus), manifest))[0] is starts
+
+
+@pytest.mark.parametrize("manifest", [job(1, 8), single("train", 8)], ids=["Job", "Pod"])
+@pytest.mark.parametrize(
+    ("queue", "quota", "expected"),
+    [("default", 4, (False, "queue.quotaExceeded")), ("default", 8, (True, None)), ("main", 4, (True, None))],
+)
+def test_only_the_local_queue_default_takes_a_job_without_a_label(submit, manifest, queue, quota, expected):
+    submitted = submit(cluster_of(*kueue(quota, queue)), manifest)
+    assert verdict(submitted) == expected
+    assert ["LocalQueue default" in each for each in submitted[0].assumed] == [True] * (queue == "default")
+
+
+@pytest.mark.parametrize(("grouped", "starts"), [(False, [True, False]), (True, [False, False])])
+def test_kueue_admits_single_pods_in_turn_and_a_group_as_a_whole(submit, grouped, starts):
+    labels = {QUEUE: "main", **({"kueue.x-k8s.io/pod-group-name": "g"} if grouped else {})}
+    notes = {"kueue.x-k8s.io/pod-group-total-count": "2"} if grouped else {}
+    pods = (single(name, 4, labels=labels, annotations=notes) for name in "ab")
+    assert [each.starts for each in submit(cluster_of(*kueue(4)), *pods)] == starts
+
+
+def test_a_single_pod_passes_the_resource_quota_and_the_queue_of_its_scheduler(submit):
+    quota = thing("v1", "ResourceQuota", "gpus", {"hard": {f"requests.{GPU}": "4"}})
+    quota["status"] = {"hard": quota["spec"]["hard"], "used": {f"requests.{GPU}": "0"}}
+    notes = {"scheduling.volcano.sh/queue-name": "small"}
+    pods = single("a", 8), single("b", 2, scheduler="volcano", annotations=notes), single("c", 2)
+    found = submit(cluster_of(quota, *volcano_queues(1)), *pods)
+    assert [verdict([each]) for each in found] == [
+        (False, "creation.quotaExceeded"),
+        (False, "queue.overLimit"),
+        (True, None),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("objects", "manifest", "doubt"),
+    [
+        pytest.param(
+            [], single("a", 1, labels={QUEUE: "main"}), "no ClusterQueue was read", id="unread queues"
+        ),
+        pytest.param(
+            kueue(0, "default"),
+            thing(
+                "batch/v1",
+                "CronJob",
+                "c",
+                {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 1)["spec"]}},
+            ),
+            "LocalQueue default",
+            id="a CronJob",
+        ),
+    ],
+)
+def test_a_queue_that_was_not_checked_is_named(submit, objects, manifest, doubt):
+    (found,) = submit(cluster_of(*objects), manifest)
+    assert (found.starts, doubt in found.not_judged) == (None, True)
