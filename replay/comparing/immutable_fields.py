@@ -36,7 +36,7 @@ def as_updated(
 ) -> tuple[dict[str, Any], list[str]]:
     """`manifest` as it replaces the `stored` object, and warnings.
 
-    `minor` is the version of Kubernetes, 0 if it is not known. Raises BadRequest if it changes an immutable field.
+    `minor` is the version of Kubernetes, or 0. Raises BadRequest if `manifest` changes an immutable field.
     """
     if declared.kind.group not in ("apps", "batch") or declared.kind.name == "CronJob":
         return manifest, []

@@ -274,7 +274,8 @@ class _Values:
 
     def _key(self, node: yaml.Node) -> str:
         if not isinstance(node, yaml.ScalarNode):
-            raise self._wrong(node, "a key must be a string")
+            hint = ": fill in the placeholder {{ ... }} first" if isinstance(node, yaml.MappingNode) else ""
+            raise self._wrong(node, f"a key must be a string{hint}")
         value = self._scalar(node)
         if isinstance(value, bool):
             return "true" if value else "false"

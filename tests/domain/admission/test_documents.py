@@ -156,6 +156,10 @@ LAUGHTER = "\n".join(
             "document 1, line 1, column 16: duplicate key 'b'",
         ),
         ("a: {[1]: 2}", "document 1, line 1, column 5: a key must be a string"),
+        (
+            "a: {{ .Values.x }}",
+            "document 1, line 1, column 5: a key must be a string: fill in the placeholder {{ ... }} first",
+        ),
         ("a: {<<: 1}", "document 1, line 1, column 9: only mappings can be merged"),
         ("a: .inf", "document 1, line 1, column 4: .inf is not a number"),
         ("a: !!float 1e400", "document 1, line 1, column 4: 1e400 is out of range"),
