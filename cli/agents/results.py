@@ -211,6 +211,7 @@ class ToolSubmission(ToolData):
     not_judged: str = ""
     findings: list[ToolFinding] = []
     assumed: list[str] = []
+    warnings: list[str] = []
     would_help: list[ToolRemedy] = []
 
 

@@ -33,6 +33,7 @@ def add_submitted(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str,
     rows: list[tuple[str, Cell]] = [("Because", clause) for each in causes[:1] for clause in each.clauses]
     rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
     rows += facts
+    rows += [("Warning", sentence) for sentence in job.warnings]
     rows += [("Assumed", sentence) for sentence in job.assumed]
     rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
     remedies = distinct_remedies(job.would_help)

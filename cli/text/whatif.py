@@ -14,7 +14,7 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
 from ganger.domain.kube.wording import number_of
-from ganger.domain.state.objects import COMPOSITE
+from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.live.advising.unread_kinds import how_to_read
 from ganger.replay.comparing.admissions import WorkloadOutcome
 from ganger.replay.comparing.affected_jobs import JobDifference, OutcomeDifference
@@ -161,6 +161,8 @@ def _facts(job: SubmittedJob, found: WhatIf) -> Iterator[tuple[str, Cell]]:
     elif admission is not None and admission.reserved is False and not job.cause:
         yield "Kueue", "it would wait for quota"
     entities = job.names.union(*(each.entities for each in found.jobs if each.job in job.names))
+    if any(each.startswith(POD_GROUP) for each in job.listed_as):
+        entities -= {job.subject}  # a Pod that has joined a group counts there
     own = [each.changed for each in found.differences if each.entity in entities and each.changed]
     if own and job.starts is not None:
         yield "Pods", _course(own[0]) if len(own) == 1 else _pods(own)

@@ -13,7 +13,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
 
     The first of `findings` is the headline. `assumed` are sentences on what the cluster is taken to do.
     `would_help` and `would_help_cut_off` are as for `why`, if it would not start. `listed_as` are the groups
-    and Pods by which the other lists of the answer name it.
+    and Pods by which the other lists of the answer name it. `warnings` are about its manifest.
     """
 
     kind: str
@@ -26,6 +26,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
     would_help: tuple[HelpfulChange, ...] = ()
     would_help_cut_off: bool = False
     listed_as: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     @property
     def subject(self) -> str:

@@ -5,8 +5,9 @@ so a command about one of them becomes words about its manifest.
 """
 
 import json
+import re
 import shlex
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -14,6 +15,9 @@ from msgspec.structs import replace
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
+from ganger.domain.state.state import State
+from ganger.live.jobs.view import JobView
 from ganger.queries.why.answer.shown_remedies import helpful_changes
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_size import further_step
@@ -23,23 +27,25 @@ from ganger.queries.why.remedies.proving import with_remedies
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 
 _CHANGING: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
-_AGAIN: Final = (", and submit it again", ", after you delete it")
+_KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
+_AGAIN: Final = re.compile(r", and (?:create|submit) (?:it|them) again|, after you delete it")
 
 
 def with_help(
-    job: SubmittedJob, case: Case, *, applied: Collection[Ref], is_new: bool, late: Callable[[], bool]
+    job: SubmittedJob, case: Case, *, before: State, applied: Mapping[Ref, str], late: Callable[[], bool]
 ) -> SubmittedJob:
-    """`job`, which `case` is about, with what would help. `applied` are the objects of the change."""
+    """`job`, which `case` is about, with what would help.
+
+    `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
+    """
     case = case.for_its_scheduler()
     found = with_remedies(case, findings_of(case), SearchBudget(None, late))
     if not found.plugin_error:
         found = found._replace(findings=with_next_steps(case, found.findings))
-    view = case.job
-    made = {case.ref, *(part.ref for part in view.parts)} if is_new else set()
-    if is_new:
-        made.update(Ref.of(each.subject) for each in (*view.pods, *view.groups))
-    steps = (*_AGAIN, *further_step(case, is_template=True), *further_step(case, is_template=False))
-    remedies = (_before_submission(each, made, steps if is_new else ()) for each in found.remedies)
+    remedies, made = found.remedies, {ref for ref, change in applied.items() if change == "created"}
+    if Ref.of(job.subject) in made:
+        made.update(_made_for(case.job, before))
+        remedies = [_before_submission(case, each, made) for each in remedies]
     shown = filter(None, (_in_manifests(each, {*applied, *made}) for each in remedies))
     return replace(
         job,
@@ -48,13 +54,26 @@ def with_help(
     )
 
 
-def _before_submission(remedy: Remedy, made: Collection[Ref], steps: Sequence[object]) -> Remedy:
-    """A job that does not exist loses no Pods, and needs none of the `steps` that replace its Pods."""
-    return replace(
-        remedy,
-        phrase=tuple(part for part in remedy.phrase if part not in steps),
-        loses=tuple(each for each in remedy.loses if Ref.of(each.subject) not in made),
-    )
+def _made_for(job: JobView, before: State) -> Iterator[Ref]:
+    """The objects of a new job that only the changed fork has."""
+    yield from (part.ref for part in job.parts)
+    yield from (Ref.of(pod.subject) for pod in job.pods if pod.key not in before.pods)
+    for key in {*(pod.group for pod in job.pods if pod.group), *(group.key for group in job.groups)}:
+        if key not in before.groups and key not in before.composites:
+            yield from (Ref.of(f"{kind}/{key}") for kind in _KINDS_OF_GROUPS)
+
+
+def _before_submission(case: Case, remedy: Remedy, made: Collection[Ref]) -> Remedy:
+    """Objects that were only `made` in the fork lose no Pods, and nothing needs to replace them."""
+    loses = tuple(each for each in remedy.loses if Ref.of(each.subject) not in made)
+    if not all(Ref.of(each) in made for each in remedy.subjects):
+        return replace(remedy, loses=loses)
+    steps = (*further_step(case, is_template=True), *further_step(case, is_template=False))
+    parts = (part for part in remedy.phrase if part not in steps)
+    phrase = [_AGAIN.sub("", part) if isinstance(part, str) else part for part in parts]
+    if isinstance(phrase[0], str) and phrase[0].startswith("recreate "):
+        phrase[0] = phrase[0].removeprefix("re")
+    return replace(remedy, phrase=tuple(phrase), loses=loses)
 
 
 def _in_manifests(remedy: Remedy, absent: Collection[Ref]) -> Remedy | None:

@@ -1,6 +1,5 @@
 """What-if: runs two forks of a cluster side by side, one of them with a change, until nothing is due."""
 
-import dataclasses
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -11,7 +10,7 @@ from msgspec.structs import replace
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, POD_GROUP
+from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
@@ -29,7 +28,7 @@ from ganger.replay.comparing.affected_jobs import (
 from ganger.replay.comparing.drain import Drain, DrainOutcome
 from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
 from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
-from ganger.replay.comparing.kueue_turns import case_in
+from ganger.replay.comparing.kueue_turns import case_beside
 from ganger.replay.comparing.new_objects import admit_new
 from ganger.replay.comparing.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.replay.comparing.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
@@ -223,7 +222,7 @@ def whatif(
         drain=drained,
         not_watched=(without.state.observed is not None and not_watched_at(parent.log, start)) or UNSET,
     )
-    jobs = [_result(each, changed, job_of, complete=complete) for each in submissions]
+    jobs = _with_warnings((_result(one, changed, job_of, complete=complete) for one in submissions), outcomes)
     return replace(answer, submitted=(*_with_remedies(jobs, submissions, forks, outcomes, late), *unknown))
 
 
@@ -236,6 +235,11 @@ def _result(
     entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
     job = replace(job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})))
     return job if complete else job.cut_short()
+
+
+def _with_warnings(jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome]) -> list[SubmittedJob]:
+    warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
+    return [replace(job, warnings=warnings.get(job.subject, ())) for job in jobs]
 
 
 def _with_remedies(
@@ -258,9 +262,8 @@ def _with_remedies(
             from ganger.replay.comparing.submitted_remedies import with_help
 
             searches, ref = searches + 1, Ref.of(job.subject)
-            if ref.kind != POD.name:
-                case = dataclasses.replace(case, original=case_in(without, ref))
-            yield with_help(job, case, applied=applied, is_new=applied.get(ref) == "created", late=late)
+            case = case_beside(without, case)
+            yield with_help(job, case, before=without.state, applied=applied, late=late)
 
 
 def _lacks_pods(state: State) -> bool:

@@ -110,6 +110,15 @@ def test_a_remedy_changes_the_manifest(ask, manifest, change):
     assert "  Would help   " in ask([manifest]).out
 
 
+def test_a_new_pod_is_not_created_again(ask):
+    (told,) = json.loads(ask([pod("p", gpu=9)], "-o", "json").out)["submitted"]
+    assert told["wouldHelp"][-1]["change"].endswith("from 9 to 8 in Pod p")
+
+
+def test_a_job_that_exists_has_a_warning(ask):
+    assert "  Warning      this Job exists already" in ask([job()], cluster=[*ALONE, job()]).out
+
+
 def test_a_remedy_for_an_existing_object_keeps_its_command(ask):
     cordoned = {**NODES[1], "spec": {"unschedulable": True}}
     assert "kubectl uncordon b" in ask([job(pods=2)], cluster=[NODES[0], cordoned, *ALONE[2:]]).out
