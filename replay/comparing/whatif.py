@@ -261,7 +261,7 @@ def _with_remedies(
         else:
             from ganger.replay.comparing.submitted_remedies import with_help
 
-            searches, ref = searches + 1, Ref.of(job.subject)
+            searches += 1
             case = case_beside(without, case)
             yield with_help(job, case, before=without.state, applied=applied, late=late)
 
