@@ -267,10 +267,11 @@ def _with_remedies(
 
 
 def _lacks_pods(state: State) -> bool:
-    """Pods of a single namespace are no sign of unread Pods if the list of Namespaces has only that one."""
+    """A made-up cluster can have a single Namespace. A real one never has, and its objects have times."""
     listed = state.other_objects.get(NAMESPACE.name, {})
+    is_made_up = not any(each.created_us for each in listed.values())
     is_alone = listed.keys() == {pod.namespace for pod in state.pods.values()}
-    return lacks_other_namespaces(state, for_certain=is_alone)
+    return lacks_other_namespaces(state, for_certain=is_made_up and is_alone)
 
 
 def _moment_of_fork(parent: Cluster, head: Head, at: moments.Moment | None) -> moments.Moment:

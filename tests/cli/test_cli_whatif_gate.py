@@ -88,6 +88,13 @@ def test_unread_pods_may_have_the_room(ask, gpus, code):
     assert (told.code, json.loads(told.out)["submitted"][0]["starts"]) == (code, None if code == 2 else False)
 
 
+def test_one_namespace_of_a_real_cluster_is_not_the_whole_cluster(ask):
+    real = namespace("default")
+    real["metadata"]["creationTimestamp"] = "2026-01-01T00:00:00Z"
+    cluster = [*(each for each in ALONE if each["kind"] != "Namespace"), real]
+    assert ask([job()], "--require-start", cluster=cluster).code == 2
+
+
 def test_a_deadline_is_no_verdict(ask):
     told = ask([job(pods=3)], "--require-start", "--deadline", "0")
     assert told.code == 2

@@ -32,8 +32,8 @@ MOST_PLANNED_PODS: Final = 20_000
 MOST_PLANNED_CLAIMS: Final = 2_000
 """The same for the claims of these Pods, which take longer to judge."""
 
-_NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)")
-"""Fields which a Pod must have, but which do not decide whether it fits."""
+_NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)|.*\.csi\.driver")
+"""Fields which a Pod must have, but which do not decide whether it fits. Older logs lack the CSI driver."""
 
 
 def if_admitted(trial: Trial, group: Group) -> Trial:
