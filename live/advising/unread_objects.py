@@ -6,7 +6,7 @@ A dump can leave some out, and a recording or an audit log can begin after they 
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD
+from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, Kind
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
@@ -69,6 +69,14 @@ def recorded_namespaces(state: State) -> set[str] | None:
 def _has_asked_server(state: State) -> bool:
     """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
     return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
+
+
+def has_listed_all(state: State, kind: Kind) -> bool:
+    """Whether ganger itself has listed all objects of a cluster-wide kind that it always reads."""
+    observed = state.observed
+    if observed is None or not (observed.source == "api" or (is_list(state) and _has_asked_server(state))):
+        return False
+    return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
 
 
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:

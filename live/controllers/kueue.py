@@ -3,9 +3,11 @@
 Source: Kueue 0.19, ApplyDefaultLocalQueue, the Pod webhook, and the default configuration of its manager.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from ganger.domain.admission import faults
+from ganger.domain.errors import FieldError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
@@ -13,6 +15,7 @@ from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
+from ganger.live.read_kinds.declaration import MIN_PARALLELISM
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 
 Manifest = dict[str, Any]
@@ -53,6 +56,16 @@ def in_default_queue(state: State, manifest: Mapping[str, Any]) -> Manifest | No
     if not has_default_queue(state, metadata["namespace"]):
         return None
     return _labelled(manifest, QUEUE_LABEL, DEFAULT_QUEUE)
+
+
+def job_faults(job: Mapping[str, Any]) -> Iterator[FieldError]:
+    """Why the webhook refuses a Job that asks for partial admission."""
+    least = Section(job).at("metadata", "annotations").text(MIN_PARALLELISM)
+    if qualified_kind(job) == "Job.batch" and least.isascii() and least.isdecimal():
+        parallelism = Section(job).at("spec").number("parallelism", 1)
+        if not 0 < int(least) < parallelism:
+            rule = f"Kueue needs more than 0, and less than spec.parallelism ({parallelism})"
+            yield faults.invalid(f"metadata.annotations[{MIN_PARALLELISM}]", least, rule)
 
 
 def gated(pod: Mapping[str, Any]) -> Manifest:

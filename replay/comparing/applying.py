@@ -5,17 +5,22 @@ from itertools import count
 from typing import Any
 from uuid import NAMESPACE_URL, uuid5
 
+from ganger.domain.admission import faults
 from ganger.domain.admission.admit import Change
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
 from ganger.domain.findings.edits import PutObject
+from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.state.state import State
-from ganger.live.jobs.pods_of_jobs import qualified_kind
+from ganger.live.advising.unread_objects import has_listed_all, lacks_other_namespaces
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.pods_of_jobs import name_in, qualified_kind
+from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.queries.why.trial.read_edits import declared_for, read_edit, ref_of
 from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.applied_gangs import apply_gang, is_gang
 from ganger.replay.comparing.immutable_fields import as_updated
-from ganger.replay.comparing.manifest_checks import check_manifest
+from ganger.replay.comparing.manifest_checks import check_manifest, refuse
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster
 
@@ -26,6 +31,8 @@ def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[Req
     named = [_with_name(cluster.state, each, numbers) for each in manifests]
     for manifest in named:
         check_manifest(manifest)
+    _check_namespaces(cluster.state, named)
+    named = [_as_stored(cluster, each) for each in named]
     outcomes = cluster.apply([each for each in named if declared_for(each) is None and not is_gang(each)])
     for manifest in named:
         if is_gang(manifest):
@@ -48,6 +55,51 @@ def _with_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -
         each for each in names if f"{metadata.get('namespace') or DEFAULT_NAMESPACE}/{each}" not in taken
     )
     return {**manifest, "metadata": {**metadata, "name": name}}
+
+
+def _check_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> None:
+    """Raise BadRequest for a job or a Pod in a namespace that the cluster is known to lack."""
+    known = set(state.other_objects.get(NAMESPACE.name, ()))
+    if not known or not has_listed_all(state, NAMESPACE) or lacks_other_namespaces(state, for_certain=True):
+        return
+    known.update(name_in(each) for each in manifests if each.get("kind") == NAMESPACE.name)
+    for each in manifests:
+        if qualified_kind(each) in (POD.name, *READER_OF) and (namespace := _namespace_of(each)) not in known:
+            refuse(each, [faults.invalid("metadata.namespace", namespace, "the Namespace does not exist")])
+
+
+def _namespace_of(manifest: dict[str, Any]) -> str:
+    name_in(manifest)  # raises BadRequest if there is no metadata
+    return str(manifest["metadata"].get("namespace") or DEFAULT_NAMESPACE)
+
+
+def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
+    """With what an API server adds, and `kubectl apply` leaves in place.
+
+    A new Job without labels gets those of its template. A Pod that exists keeps its tolerations.
+    """
+    state, kind = cluster.state, qualified_kind(manifest)
+    if kind not in ("Job.batch", POD.name):
+        return manifest
+    key, whole = f"{_namespace_of(manifest)}/{name_in(manifest)}", Section(manifest)
+    if kind != POD.name:
+        labels = (
+            whole.at("metadata", "labels").fields or whole.at("spec", "template", "metadata", "labels").fields
+        )
+        is_new = key not in state.read_objects.get(kind, {})
+        return (
+            {**manifest, "metadata": {**manifest["metadata"], "labels": labels}}
+            if is_new and labels
+            else manifest
+        )
+    if state.observed is None or key not in state.pods or whole.at("spec").each("tolerations"):
+        return manifest
+    tolerations = cluster.manifest_at(state.pods[key].manifest)["spec"].get("tolerations")
+    return (
+        {**manifest, "spec": {**whole.at("spec").fields, "tolerations": tolerations}}
+        if tolerations
+        else manifest
+    )
 
 
 def _apply_read(cluster: Cluster, declared: ReadKind, manifest: dict[str, Any]) -> RequestOutcome:

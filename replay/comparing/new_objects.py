@@ -31,6 +31,7 @@ from ganger.queries.why.trial.read_edits import read_edit
 from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.kueue_turns import case_in
 from ganger.replay.comparing.made_objects import with_pods
+from ganger.replay.comparing.manifest_checks import refuse
 from ganger.replay.comparing.submissions import Submission
 from ganger.replay.forking.forks import Fork
 from ganger.worker.batch import RequestOutcome
@@ -47,7 +48,7 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
     new = [each for each in outcomes if each.change == "created" and each.object is not None]
     for each in new:
         if each.kind.qualified in READER_OF:
-            _put_into_default_queue(changed, each)
+            _pass_kueue_webhook(changed, each)
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
     pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
@@ -63,12 +64,15 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
     ]
 
 
-def _put_into_default_queue(fork: Fork, job: RequestOutcome) -> None:
+def _pass_kueue_webhook(fork: Fork, job: RequestOutcome) -> None:
+    """Raises BadRequest if the webhook would refuse the job."""
     declared, state = READER_OF[job.kind.qualified].declared, fork.state
     stored = state.read_objects[declared.name][job.key]
     if (labelled := kueue.in_default_queue(state, stored.manifest)) is not None:
         edit = read_edit(state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid)
         fork.cluster.append(edit, actor=USER)
+    if has_queues(state):
+        refuse(stored.manifest, kueue.job_faults(labelled or stored.manifest))
 
 
 def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None]) -> Submission:

@@ -23,6 +23,7 @@ from ganger.live.jobs.registry import READER_OF
 from ganger.live.queues.kueue.job_workloads import queue_named_by
 from ganger.queries.lookup.jobs import all_jobs
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.remedies.judging import doubts_placement
 from ganger.queries.why.trial.queue_placing import QueuePlacing
@@ -170,6 +171,11 @@ def submitted(
         roles, needed = queue.roles, queue.needed
     assumed = tuple(_assumed(case, written))
     if queue is not None and not queue.admits:
+        if _may_use_several_flavors(case, findings):
+            findings = [each for each in findings if each.stage is not Stage.QUEUE]
+            queue = queue._replace(
+                doubt="no flavor has quota for all its Pods, but Kueue admits them one by one"
+            )
         return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
     if _stops(findings):
         return Submission(ref, findings, needed, "", assumed=assumed)
@@ -184,6 +190,18 @@ def submitted(
     return Submission(
         ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=made.blocked
     )
+
+
+def _may_use_several_flavors(case: Case, findings: Iterable[Finding]) -> bool:
+    """Each Pod of a Deployment has a Workload of its own, but the checks make one for all of them."""
+    if (
+        case.ref.kind != "Deployment"
+        or (case.job.wanted or 0) < 2
+        or (queued := queued_workload(case)) is None
+    ):
+        return False
+    has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
+    return has_several and any(each.code == "queue.quotaExceeded" for each in findings)
 
 
 def _with_annotations(roles: Sequence[PodRole], written: Mapping[str, Any] | None) -> Sequence[PodRole]:

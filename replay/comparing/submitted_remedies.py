@@ -46,6 +46,7 @@ def with_help(
     if Ref.of(job.subject) in made:
         made.update(_made_for(case.job, before))
         remedies = [_before_submission(case, each, made) for each in remedies]
+        remedies.sort(key=lambda each: each.kind != "changeTemplate")  # now that harms no job
     shown = filter(None, (_in_manifests(each, {*applied, *made}) for each in remedies))
     return replace(
         job,

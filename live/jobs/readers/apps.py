@@ -79,6 +79,10 @@ class DeploymentReader(ReplicaSetReader):
         """Without its ReplicaSets, only a condition tells that the surge of a rollout cannot be created."""
         (role,) = unfilled(facts.roles, list(filter(is_active, pods)))
         of_children = sum(each.number for child in children for each in child.missing or ())
+        # In a copy of the cluster, it replaces the Pods of its ReplicaSets without making a new one.
+        of_children -= sum(map(is_active, pods)) - sum(
+            is_active(pod) for each in children for pod in each.pods
+        )
         if not any(map(is_active, pods)):
             of_children = min(of_children, role.number)  # nothing runs that a surge would be added to
         is_refused = sections_of(manifest)[2].condition(self.controller, "ReplicaFailure") is not None

@@ -18,6 +18,7 @@ from ganger.live.jobs.reader import (
     PodRole,
     Progress,
     is_active,
+    unfilled,
 )
 from ganger.live.read_kinds.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
@@ -127,7 +128,8 @@ class CronJobReader(JobReader):
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         if not children:
-            return () if has_last_run_succeeded(manifest) else facts.roles
+            active = list(filter(is_active, pods))  # in a copy of the cluster, it makes Pods without a Job
+            return () if has_last_run_succeeded(manifest) else unfilled(facts.roles, active)
         if any(child.missing is None for child in children):
             return None
         number = sum(role.number for child in children for role in child.missing or ())

@@ -2,9 +2,12 @@
 
 import pytest
 
+from ganger.domain.errors import BadRequest
+from ganger.domain.log.events import KindListed
 from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.whatif import whatif
 from ganger.testing.manifests import GPU, group, node, pod, within
+from support.objects.job_objects import owned
 from support.questions.asking import answer
 from support.running.observed import added, observed
 
@@ -66,6 +69,7 @@ def kai_queue(name, *, limit=-1, quota=-1):
 def submit(tmp_path):
     def submitted(objects, *manifests):
         with observed(tmp_path, added(*objects), listed=True) as cluster:
+            cluster.append_observed([KindListed(kind="Node")])  # as in a dump of ganger
             return whatif(cluster, lambda fork: apply_any(fork, manifests)).submitted
 
     return submitted
@@ -206,3 +210,77 @@ def test_a_single_pod_passes_the_resource_quota_and_the_queue_of_its_scheduler(s
 def test_a_queue_that_was_not_checked_is_named(submit, objects, manifest, doubt):
     (found,) = submit(cluster_of(*objects), manifest)
     assert (found.starts, doubt in found.not_judged) == (None, True)
+
+
+def test_a_job_without_labels_gets_the_queue_of_its_template(submit):
+    manifest = job(1, 8, of_pods={"labels": {QUEUE: "main"}})
+    assert verdict(submit(cluster_of(*kueue(4)), manifest)) == (False, "queue.quotaExceeded")
+
+
+def test_a_priority_class_is_missing_also_if_the_cluster_has_none_of_its_own(submit):
+    assert verdict(submit(cluster_of(), job(1, 1, priorityClassName="hihg"))) == (
+        False,
+        "creation.priorityClassMissing",
+    )
+
+
+@pytest.mark.parametrize(
+    ("used", "expected"), [("1", (True, None)), ("2", (False, "creation.quotaExceeded"))]
+)
+def test_a_new_job_counts_for_a_quota_of_jobs(submit, used, expected):
+    quota = thing("v1", "ResourceQuota", "jobs", {"hard": {"count/jobs.batch": "2"}})
+    quota["status"] = {"hard": quota["spec"]["hard"], "used": {"count/jobs.batch": used}}
+    assert verdict(submit(cluster_of(quota), job(1, 1))) == expected
+
+
+@pytest.mark.parametrize(
+    ("metadata", "rule"),
+    [
+        ({"namespace": "nosuch"}, "the Namespace does not exist"),
+        ({"annotations": {"kueue.x-k8s.io/job-min-parallelism": "2"}}, "less than spec.parallelism"),
+    ],
+)
+def test_a_job_that_only_this_cluster_would_refuse_is_refused(submit, metadata, rule):
+    with pytest.raises(BadRequest, match=rule):
+        submit(cluster_of(*kueue(8)), job(2, 1, of_job=metadata))
+
+
+def test_a_job_can_come_with_its_namespace(submit):
+    manifests = job(1, 1, of_job={"namespace": "new"}), thing("v1", "Namespace", "new", namespace="")
+    assert verdict(submit(cluster_of(), *manifests)) == (True, None)
+
+
+def test_an_unchanged_pod_keeps_the_tolerations_that_the_api_server_gave_it(submit):
+    stored = single("a", 1)
+    toleration = {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"}
+    stored["spec"]["tolerations"] = [toleration | {"tolerationSeconds": 300}]
+    assert submit(cluster_of(stored), single("a", 1)) == ()
+
+
+def deployment(replicas, gpus, **metadata):
+    template = {"metadata": {"labels": {"app": "a"}}, "spec": spec_of(gpus, restartPolicy="Always")}
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "a"}}, "template": template}
+    return thing("apps/v1", "Deployment", "a", spec, **metadata)
+
+
+def test_the_pods_of_a_cron_job_count_once(submit):
+    manifest = thing(
+        "batch/v1", "CronJob", "c", {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 9)["spec"]}}
+    )
+    assert submit(cluster_of(), manifest)[0].cause == "its Pod does not fit"
+
+
+def test_the_pods_of_a_changed_deployment_count_once(submit):
+    old = deployment(2, 1, uid="d")
+    replica_set = owned(thing("apps/v1", "ReplicaSet", "a-1", old["spec"], uid="r"), old)
+    pods = [owned(thing("v1", "Pod", f"a-1-{n}", spec_of(1, nodeName="n0")), replica_set) for n in range(2)]
+    assert submit(cluster_of(old, replica_set, *pods), deployment(2, 9))[0].cause == "its 2 Pods do not fit"
+
+
+@pytest.mark.parametrize(("flavors", "starts"), [(["any"], False), (["any", "other"], None)])
+def test_the_pods_of_a_deployment_may_get_quota_in_different_flavors(submit, flavors, starts):
+    flavor, queue, local = kueue(4)
+    (covering,) = queue["spec"]["resourceGroups"]
+    covering["flavors"] = [covering["flavors"][0] | {"name": name} for name in flavors]
+    objects = *(flavor | {"metadata": {"name": name}} for name in flavors), queue, local
+    assert submit(cluster_of(*objects), deployment(2, 4, labels={QUEUE: "main"}))[0].starts is starts

@@ -7,6 +7,7 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.state.unread_claims import never_read
+from ganger.live.advising.unread_objects import has_listed_all
 from ganger.live.creation.missing_pods import MissingPods
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.queries.why.case.case import Case
@@ -24,7 +25,8 @@ class PriorityClassMissing(TemplateCheck):
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("priorityClassName")
-        if name and not _exists(case, name) and not never_read(case.state, PRIORITY_CLASS):
+        is_read = has_listed_all(case.state, PRIORITY_CLASS) or not never_read(case.state, PRIORITY_CLASS)
+        if name and is_read and not _exists(case, name):
             yield _missing(case, name)
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:

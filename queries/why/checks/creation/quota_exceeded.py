@@ -127,8 +127,13 @@ class QuotaExceeded(CreationCheck):
 
 def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[_QuotaGap]:
     """The quotas of objects, such as `count/jobs.batch`, that have no room for the parts of the job."""
-    facts = case.job.parts[0].facts if case.job.parts else None
-    for kind, number in () if facts is None else facts.makes.items():
+    top = case.job.parts[0] if case.job.parts else None
+    if top is None or top.facts is None:
+        return
+    wanted = Counter(top.facts.makes)
+    if top.declared and case.original and case.original.get(top.declared, top.ref.name) is None:
+        wanted[top.declared.name] += 1  # it is being submitted, so the quota has not counted it
+    for kind, number in wanted.items():
         declared = READER_OF[kind].declared
         name = f"count/{declared.kind.plural}.{declared.kind.group}"
         lacking = number - sum(part.declared is declared for part in case.job.parts[1:])
