@@ -74,7 +74,7 @@ def _has_asked_server(state: State) -> bool:
 def has_listed_all(state: State, kind: Kind) -> bool:
     """Whether ganger itself has listed all objects of a cluster-wide kind that it always reads."""
     observed = state.observed
-    if observed is None or not (observed.source == "api" or (is_list(state) and _has_asked_server(state))):
+    if observed is None or not (observed.source == "api" or _has_asked_server(state)):
         return False
     return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
 
