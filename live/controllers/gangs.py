@@ -9,10 +9,11 @@ Sources: Volcano, createOrUpdatePodGroup and buildPodGroupFromPod; KAI, the defa
 from collections.abc import Container, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.quota.gang_queues import summed
-from ganger.live.foreign.kai import Kai
-from ganger.live.foreign.volcano import Volcano
+from ganger.live.foreign.kai import KAI_GROUP, Kai
+from ganger.live.foreign.volcano import VOLCANO_GROUP, Volcano
 from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.live.observing.required_topologies import KAI_PLACEMENT
@@ -20,10 +21,6 @@ from ganger.live.queues.kai import NODE_POOL
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 
-Manifest = dict[str, Any]
-
-_OF_VOLCANO: Final = "scheduling.k8s.io/group-name"
-_OF_KAI: Final = "pod-group-name"
 _VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 _WITHOUT_OPERATOR: Final = frozenset(
     {"CronJob.batch", "Deployment.apps", "Job.batch", "Pod", "ReplicaSet.apps", "StatefulSet.apps"}
@@ -48,15 +45,15 @@ def with_gang(
     """
     schedulers = {pod["spec"].get("schedulerName") for pod in pods}
     annotated = {name for pod in pods for name in pod["metadata"].get("annotations") or ()}
-    if not pods or annotated & {_OF_VOLCANO, _OF_KAI}:
+    if not pods or annotated & {VOLCANO_GROUP, KAI_GROUP}:
         return MadeGang((), pods)
     minimum, kind, doubt = max(min(needed, len(pods)), 1), qualified_kind(job), ""
     if kind == _VOLCANO_JOB or schedulers <= Volcano.schedulers:
-        group, naming = _of_volcano(job, pods, minimum), _OF_VOLCANO
+        group, naming = _of_volcano(job, pods, minimum), VOLCANO_GROUP
         if kind not in (_VOLCANO_JOB, *_WITHOUT_OPERATOR):
             doubt = "it is not known which PodGroup its operator makes for Volcano, and in which Queue"
     elif schedulers <= Kai.schedulers:
-        group, naming = _of_kai(job, pods[0], minimum, classes), _OF_KAI
+        group, naming = _of_kai(job, pods[0], minimum, classes), KAI_GROUP
     else:
         return MadeGang((), pods)
     return MadeGang([group], [_annotated(pod, naming, group["metadata"]["name"]) for pod in pods], doubt)

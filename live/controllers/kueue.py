@@ -8,9 +8,11 @@ from typing import Any, Final
 
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
+from ganger.live.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
 from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
@@ -18,14 +20,10 @@ from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.live.read_kinds.declaration import MIN_PARALLELISM
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 
-Manifest = dict[str, Any]
-
 DEFAULT_QUEUE: Final = "default"
 IN_DEFAULT_QUEUE: Final = (
     "It names no queue, so it is assumed that Kueue puts it into the LocalQueue default."
 )
-_GROUP_NAME: Final = "kueue.x-k8s.io/pod-group-name"
-_GROUP_SIZE: Final = "kueue.x-k8s.io/pod-group-total-count"
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 _MANAGED_KINDS: Final = frozenset(
     """AppWrapper.workload.codeflare.dev Deployment.apps Job.batch JobSet.jobset.x-k8s.io
@@ -71,15 +69,13 @@ def job_faults(job: Mapping[str, Any]) -> Iterator[FieldError]:
 def gated(pod: Mapping[str, Any]) -> Manifest:
     """A Pod that names a queue, as the webhook leaves it."""
     gates = [*(pod["spec"].get("schedulingGates") or ()), {"name": "kueue.x-k8s.io/admission"}]
-    return _labelled(
-        {**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, "kueue.x-k8s.io/managed", "true"
-    )
+    return _labelled({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, MANAGED, "true")
 
 
 def group_of(pod: Mapping[str, Any]) -> str:
     """The name of its group of Pods; empty if it has a Workload of its own."""
     metadata = Section(pod).at("metadata")
-    return metadata.at("annotations").text(_GROUP_NAME) or metadata.at("labels").text(_GROUP_NAME)
+    return metadata.at("annotations").text(GROUP_NAME) or metadata.at("labels").text(GROUP_NAME)
 
 
 def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) -> Manifest:
@@ -88,7 +84,7 @@ def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) 
     Raises ValueError, with a clause, if it is not known.
     """
     first, own = pods[0], pods[0]["metadata"]
-    size = Section(first).at("metadata", "annotations").text(_GROUP_SIZE)
+    size = Section(first).at("metadata", "annotations").text(GROUP_SIZE)
     if group_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
         raise ValueError(f"only {len(pods)} of the {size} Pods of its group {group_of(first)} were given")
     name = group_of(first) or f"pod-{own['name'][:240]}"

@@ -13,6 +13,9 @@ from ganger.live.observing.kept_objects import Kept, KeptCondition, KeptEvent, K
 from ganger.live.observing.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
 from ganger.live.reporters.kai import KAI_SCHEDULER
 
+KAI_GROUP = "pod-group-name"
+"""The annotation in which a Pod names its PodGroup."""
+
 
 class _KaiTopology(Kept):
     preferred_topology_level: str = ""
@@ -84,7 +87,7 @@ class Kai(Adapter):
 
     def gang_of(self, pod: KeptPod) -> str | None:
         """What the annotation and the label say."""
-        group = (pod.metadata.annotations or {}).get("pod-group-name")
+        group = (pod.metadata.annotations or {}).get(KAI_GROUP)
         subgroup = (pod.metadata.labels or {}).get("kai.scheduler/subgroup-name")
         return _name(group, subgroup) if group and subgroup else group
 

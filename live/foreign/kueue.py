@@ -19,7 +19,9 @@ from ganger.live.observing.kept_objects import (
 from ganger.live.observing.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
 
 _SCHEDULER = "kueue"
-_GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
+GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
+GROUP_SIZE = "kueue.x-k8s.io/pod-group-total-count"
+MANAGED = "kueue.x-k8s.io/managed"
 _DEACTIVATED = "Deactivated"
 """What the reason of a Workload begins with whose `spec.active` is false."""
 
@@ -126,13 +128,13 @@ class Kueue(Adapter):
         Since Kueue 0.18, an annotation can name the group. It comes before the label.
         """
         annotations = pod.metadata.annotations or {}
-        group = annotations.get(_GROUP_NAME) or (pod.metadata.labels or {}).get(_GROUP_NAME)
+        group = annotations.get(GROUP_NAME) or (pod.metadata.labels or {}).get(GROUP_NAME)
         return group or annotations.get("kueue.x-k8s.io/workload")
 
     def owners_of(self, pod: KeptPod) -> Iterable[str]:
         """The Pod itself if Kueue manages it, its job, or the JobSet of that."""
         labels = pod.metadata.labels or {}
-        if "kueue.x-k8s.io/managed" in labels:
+        if MANAGED in labels:
             yield pod.metadata.uid
         for owner in pod.metadata.owner_references or ():
             if owner.controller:
@@ -142,7 +144,7 @@ class Kueue(Adapter):
 
     def implied_by(self, pod: KeptPod) -> ForeignGang | None:
         """A group of Pods that has no Workload yet."""
-        size = size_in(pod, "kueue.x-k8s.io/pod-group-total-count")
+        size = size_in(pod, GROUP_SIZE)
         return None if size is None else ForeignGang(size, is_inferred=True)
 
     def said(self, event: KeptEvent) -> Verdict | None:

@@ -22,6 +22,9 @@ from ganger.live.observing.kept_objects import (
 )
 from ganger.live.observing.verdicts import ADMITTED, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
 
+VOLCANO_GROUP = "scheduling.k8s.io/group-name"
+"""The annotation in which a Pod names its PodGroup."""
+
 MINIMUM_OF_TASKS = "spec.minTaskMember"
 """It decides only if some Pods of the gang get no node."""
 
@@ -92,7 +95,7 @@ class Volcano(Adapter):
 
     def gang_of(self, pod: KeptPod) -> str | None:
         """What the annotation says."""
-        return (pod.metadata.annotations or {}).get("scheduling.k8s.io/group-name")
+        return (pod.metadata.annotations or {}).get(VOLCANO_GROUP)
 
     def said(self, event: KeptEvent) -> Verdict | None:
         """Why a PodGroup does not get into its queue, and how often the scheduler tried one that did."""

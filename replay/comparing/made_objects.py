@@ -10,10 +10,11 @@ from typing import Any, NamedTuple
 from msgspec import json
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import Payload, PodAdded
-from ganger.live.controllers.gangs import Manifest, in_queue, with_gang
+from ganger.live.controllers.gangs import in_queue, with_gang
 from ganger.live.foreign.registry import adapter_with_scheduler
 from ganger.live.jobs.reader import PodRole
 from ganger.queries.why.case.case import Case
@@ -92,8 +93,11 @@ def with_pods(
     return MadeObjects(events, gang.doubt, findings)
 
 
+def stops_or_doubts(finding: Finding) -> bool:
+    """Whether `finding` needs a change or says what ganger cannot tell. That no cause was found does not."""
+    is_told = finding.needs_change or finding.status is Effect.UNKNOWN
+    return is_told and not finding.code.endswith(".nothingFound")
+
+
 def _is_about_start(finding: Finding) -> bool:
-    is_told = finding.needs_change or (
-        finding.status is Effect.UNKNOWN and not finding.code.endswith(".nothingFound")
-    )
-    return is_told and finding.stage in (Stage.QUEUE, Stage.SCHEDULING)
+    return finding.stage in (Stage.QUEUE, Stage.SCHEDULING) and stops_or_doubts(finding)

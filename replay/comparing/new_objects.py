@@ -8,15 +8,14 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
-from ganger.domain.findings.edits import PutObject
-from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.edits import Manifest, PutObject
+from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Pod
 from ganger.live.controllers import kueue
-from ganger.live.controllers.gangs import Manifest
 from ganger.live.creation.added_tolerations import assumptions
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.reader import JobPart, PodRole
@@ -30,7 +29,7 @@ from ganger.queries.why.trial.as_observed import as_observed
 from ganger.queries.why.trial.read_edits import read_edit
 from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.kueue_turns import case_in
-from ganger.replay.comparing.made_objects import with_pods
+from ganger.replay.comparing.made_objects import stops_or_doubts, with_pods
 from ganger.replay.comparing.manifest_checks import refuse
 from ganger.replay.comparing.submissions import Submission
 from ganger.replay.forking.forks import Fork
@@ -103,8 +102,7 @@ def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Man
 
 def _is_lasting(finding: Finding) -> bool:
     """Whether it can hold also for a Pod that gets a node in a fork."""
-    is_doubt = finding.status is Effect.UNKNOWN and not finding.code.endswith(".nothingFound")
-    return finding.stage is Stage.SCHEDULING and (is_doubt or finding.needs_change)
+    return finding.stage is Stage.SCHEDULING and stops_or_doubts(finding)
 
 
 def _add_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:

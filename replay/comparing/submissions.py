@@ -29,7 +29,7 @@ from ganger.queries.why.remedies.judging import doubts_placement
 from ganger.queries.why.trial.queue_placing import QueuePlacing
 from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.kueue_turns import case_beside, case_in
-from ganger.replay.comparing.made_objects import objects_of_job
+from ganger.replay.comparing.made_objects import objects_of_job, stops_or_doubts
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 from ganger.replay.forking.forks import Fork
 from ganger.worker.batch import RequestOutcome
@@ -162,8 +162,7 @@ def submitted(
     """
     case = case_beside(without, case_in(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
-    found = (each for each in findings_of(case) if not each.code.endswith(".nothingFound"))
-    findings = [each for each in found if each.needs_change or each.status is Effect.UNKNOWN]
+    findings = list(filter(stops_or_doubts, findings_of(case)))
     roles: Sequence[PodRole] = job.missing if job.pods or facts is None else facts.roles
     needed = (job.needed if job.pods else (facts and facts.minimum) or sum(one.number for one in roles)) or 0
     if queue is not None and (queue.placings is not None or queue.doubt):
