@@ -51,6 +51,8 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
     pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
+    if checked := [changed.state.pods[_ref_of(pod).key] for pod in pods[:MOST_PODS]]:
+        changed.cluster.append([_gone(each) for each in checked], actor=USER)  # they come again, in turn
     gated: list[Manifest] = []
     found = [_admit_pod(without, changed, pod, gated.append) for pod in pods[:MOST_PODS]]
     doubts = dict(_add_with_workloads(changed, gated))
@@ -75,11 +77,11 @@ def _pass_kueue_webhook(fork: Fork, job: RequestOutcome) -> None:
 
 
 def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None]) -> Submission:
-    """Replace the Pod in `fork` by what its cluster makes of it. If Kueue gates it, `gate` gets it."""
+    """Add the Pod to `fork` as its cluster would make it. If Kueue gates it, `gate` gets it."""
     ref, state = _ref_of(written), fork.state
-    record, assumed = state.pods[ref.key], assumptions(state, written["spec"])
-    fork.cluster.append([_gone(record)], actor=USER)
-    if refusals := _refusals(fork, ref, written):
+    assumed = assumptions(state, written["spec"])
+    case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
+    if refusals := _refusals(case):
         return Submission(ref, refusals, 1, "", assumed=assumed)
     pod = as_created(state, ref.namespace, written)
     if (labelled := kueue.in_default_queue(state, pod)) is not None:
@@ -88,7 +90,6 @@ def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Man
     if queue and has_queues(state):
         gate(kueue.gated(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
-    case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
     made = with_pods(case, pod, [pod], 1)
     doubt = (
         f"no ClusterQueue was read, so it is not known whether Kueue admits it to {queue}" if queue else ""
@@ -150,8 +151,7 @@ class _Uncreated(Case):
         return None
 
 
-def _refusals(fork: Fork, ref: Ref, pod: Manifest) -> list[Finding]:
-    case = _Uncreated.of(fork, ref, pod)
+def _refusals(case: Case) -> list[Finding]:
     checks = (each for each in checks_of(Stage.CREATION) if each.applies(case) and not each.is_last_resort)
     return [finding for check in checks for finding in check.run(case) if finding.needs_change]
 

@@ -284,3 +284,14 @@ def test_the_pods_of_a_deployment_may_get_quota_in_different_flavors(submit, fla
     covering["flavors"] = [covering["flavors"][0] | {"name": name} for name in flavors]
     objects = *(flavor | {"metadata": {"name": name}} for name in flavors), queue, local
     assert submit(cluster_of(*objects), deployment(2, 4, labels={QUEUE: "main"}))[0].starts is starts
+
+
+@pytest.mark.parametrize("kind", ["Job", "Pod"])
+def test_the_jobs_of_one_change_use_up_a_resource_quota_in_turn(submit, kind):
+    quota = thing("v1", "ResourceQuota", "gpus", {"hard": {f"requests.{GPU}": "4"}})
+    quota["status"] = {"hard": quota["spec"]["hard"], "used": {f"requests.{GPU}": "0"}}
+    manifests = [
+        job(1, 4) | {"metadata": {"name": name}} if kind == "Job" else single(name, 4) for name in "ab"
+    ]
+    found = submit(cluster_of(quota), *manifests)
+    assert [verdict([each]) for each in found] == [(True, None), (False, "creation.quotaExceeded")]

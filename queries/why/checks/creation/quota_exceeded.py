@@ -90,9 +90,10 @@ class QuotaExceeded(CreationCheck):
                 case, None, demands, quotas, uses_of(case, list(quotas.values())), refusal, of_parts
             )
             return
-        if refusal is None and all(
-            _has_room(quota, needed_of(demands, name)) for name, quota in quotas.items()
-        ):
+        # In a fork, the status of a quota lacks the Pods of the jobs that were submitted just before.
+        is_fork = case.original is not None and case.made is None
+        has_room = all(_has_room(quota, needed_of(demands, name)) for name, quota in quotas.items())
+        if refusal is None and has_room and not is_fork:
             return  # without a look at the Pods of the namespace
         uses = uses_of(case, list(quotas.values())) if quotas else {}
         if (count := _refused(demands, quotas, uses)) > spare_of(case.job):
