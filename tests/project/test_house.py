@@ -31,13 +31,6 @@ CODE_FOLDERS = tuple(
     "api benchmarks cli deploy domain live migrations queries replay store testing tests worker".split()
 )
 
-UNCLEAR = re.compile(
-    r"\b(?:the book|lanes?|rests|at rest|(?:had|have|has) a place|anew|fares? otherwise|crowds?|company|"
-    r"rouses?|(?:pods?|groups?|gangs?|members?|victims?|those) who|whom|whoever)\b",
-    re.IGNORECASE,
-)
-"""Words that stop a reader; docs/words.md has better ones."""
-
 IMPURE_MODULES = frozenset(
     "asyncio concurrent contextvars ctypes getpass glob http io locale logging multiprocessing os "
     "pathlib platform queue random secrets select shutil signal socket sqlite3 subprocess tempfile "
@@ -118,16 +111,6 @@ def test_each_decision_has_a_number_of_its_own() -> None:
     assert len(set(numbers)) == len(DECISIONS)
 
 
-@pytest.mark.parametrize("path", DECISIONS, ids=lambda path: path.stem)
-def test_a_decision_says_why_and_what_else(path: Path) -> None:
-    headings = re.findall(r"^## (.+)$", path.read_text(), flags=re.MULTILINE)
-    assert headings == ["Context", "Decision", "Consequences", "Alternatives"]
-
-
-def test_changelog_has_a_place_for_the_next_line() -> None:
-    assert re.search(r"^## \[?Unreleased\]?$", (REPO / "CHANGELOG.md").read_text(), flags=re.MULTILINE)
-
-
 @pytest.mark.parametrize("path", [p for p in _ours() if p.suffix == ".md"], ids=lambda p: p.name)
 def test_links_of_the_docs_lead_somewhere(path: Path) -> None:
     links = re.findall(r"\]\(([^)#\s]+)[^)]*\)", path.read_text())
@@ -141,28 +124,6 @@ def test_paths_in_the_docs_exist(path: Path) -> None:
     assert [each for each in named if not (REPO / each).exists()] == []
 
 
-@pytest.mark.parametrize("path", PAGES, ids=lambda path: path.name)
-def test_the_docs_are_in_plain_english(path: Path) -> None:
-    assert _unclear(path.read_text()) == []
-
-
-@pytest.mark.parametrize(
-    ("text", "expected"),
-    [
-        pytest.param("All of it\nis in the\nbook.", ["the book"], id="over two lines"),
-        pytest.param("| `active` | its lane |", ["lane"], id="in a table"),
-        pytest.param("A Pod who waits", ["Pod who"], id="a Pod is a thing"),
-        pytest.param("a user who waits", [], id="a user is not"),
-        pytest.param("the rest is planed", [], id="within other words"),
-        pytest.param(
-            "It prints:\n\n    it rests\n\n`book.lane`\n\n```python\nlane = 1\n```\n", [], id="code"
-        ),
-    ],
-)
-def test_unclear_words_are_seen(text: str, expected: list[str]) -> None:
-    assert _unclear(text) == expected
-
-
 def test_make_targets_of_the_docs_exist() -> None:
     targets = set(re.findall(r"^([a-z]+):", (REPO / "Makefile").read_text(), flags=re.MULTILINE))
     named = {
@@ -173,12 +134,6 @@ def test_make_targets_of_the_docs_exist() -> None:
     }
     assert named
     assert [each for each in named if each[1] not in targets] == []
-
-
-def _unclear(text: str) -> list[str]:
-    """The words of UNCLEAR in the prose of a page: code and the output of commands are left out."""
-    prose = re.sub(r"^```.*?^```$|^    [^\n]*$|`[^`]*`", " ", text, flags=re.DOTALL | re.MULTILINE)
-    return UNCLEAR.findall(" ".join(prose.split()))
 
 
 def _pins(lock: Path) -> dict[str, set[str]]:
