@@ -2,6 +2,7 @@
 mode: scheduler
 
 # The name of this cluster in the store, in alerts and on the page; "" means `default`. Another name begins a new log.
+# Clusters that share a Prometheus or a store need different names.
 clusterName: ""
 
 # Refuse to install or upgrade while a Secret is missing. With false, the Pods wait for their Secrets.
@@ -57,6 +58,19 @@ server:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podAnnotations: {}
+
+# For all containers, including init containers, in the form of a Pod's spec.
+# docs/operate.md shows how they give ganger the CA of a database.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+
+serviceAccount:
+  annotations: {} # for all ServiceAccounts, such as a role of your cloud
+service:
+  annotations: {} # for the Service of the servers
 
 # These two need the Prometheus Operator. `labels` are those by which your Prometheus selects them.
 podMonitor:

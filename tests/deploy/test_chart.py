@@ -1,6 +1,7 @@
 """The Helm chart makes what kustomize makes, takes its values, and is installed on a real API server."""
 
 import json
+import re
 import shutil
 import subprocess
 from base64 import b64decode
@@ -38,6 +39,17 @@ PLACE = {
     "tolerations": [{"operator": "Exists"}],
     "priorityClassName": "high",
 }
+(DATABASE_CA,) = map(
+    yaml.safe_load,
+    re.findall(r"```yaml\n(extraVolumes:.*?)```", (REPO / "docs/operate.md").read_text(), re.DOTALL),
+)
+EXTRAS = {
+    **DATABASE_CA,
+    "extraEnvFrom": [{"secretRef": {"name": "proxy"}}],
+    "podAnnotations": {"example.com/pod": "true"},
+    "serviceAccount": {"annotations": {"example.com/role": "ganger"}},
+    "service": {"annotations": {"example.com/ports": '{"443": "a: b"}'}},
+}
 CHANGED = {
     "clusterName": "lab",
     "image": {"repository": "registry.example.com/ganger", "tag": "1", "pullSecrets": ["pull"]},
@@ -47,6 +59,7 @@ CHANGED = {
     "scheduler": {"replicas": 3, "extraArgs": ["--preempt-others"]},
     "server": {"tlsSecret": "page", "extraArgs": ["--allowed-host=ganger.example.com"]},
     **PLACE,
+    **EXTRAS,
 }
 
 
@@ -104,6 +117,28 @@ def test_values_reach_the_objects() -> None:
     assert not any(word.startswith(("--retain", "--policy")) for word in words)
     assert "--allowed-host=ganger.example.com" in server["containers"][0]["args"]
     assert {"name": "tls", "secret": {"secretName": "page"}} in server["volumes"]
+
+
+@pytest.mark.parametrize("mode", ["scheduler", "recorder"])
+def test_extras_are_added_to_every_container_pod_account_and_service(mode: str) -> None:
+    """And they change nothing else."""
+    values = {"mode": mode, "policy": SETTINGS, "clusterName": "lab"}
+    expected = _rendered(values)
+    expected["Service/ganger"]["metadata"] |= EXTRAS["service"]
+    for component in (mode, "server"):
+        expected[f"ServiceAccount/ganger-{component}"]["metadata"] |= EXTRAS["serviceAccount"]
+        pod = _pod(expected, component)
+        pod["metadata"].setdefault("annotations", {}).update(EXTRAS["podAnnotations"])
+        pod["spec"]["volumes"] += EXTRAS["extraVolumes"]
+        for container in (*pod["spec"].get("initContainers", ()), *pod["spec"]["containers"]):
+            container["env"] += EXTRAS["extraEnv"]
+            container["envFrom"] = EXTRAS["extraEnvFrom"]
+            container["volumeMounts"] += EXTRAS["extraVolumeMounts"]
+    assert _rendered(values | EXTRAS) == expected
+
+
+def test_extras_may_be_null() -> None:
+    assert _rendered(dict.fromkeys(EXTRAS)) == _rendered({})
 
 
 def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: Path) -> None:
@@ -164,6 +199,43 @@ def test_prometheus_gets_the_pods_and_the_rules(mode: str) -> None:
         pytest.param({"policy": {"holdAfter": "-1h"}}, ["holdAfter", "never"], id="negative duration"),
         pytest.param({"store": {"url": URL, "existingSecret": "db"}}, ["not both"], id="two stores"),
         pytest.param({"store": {"url": f"my{URL}"}}, ["store.url", "postgresql://"], id="another database"),
+        pytest.param({"extraEnv": {"TZ": "UTC"}}, ["extraEnv", "array"], id="variables as a map"),
+        pytest.param(
+            {"extraEnv": [{"name": "PGPORT", "value": 1}]}, ["value", "string"], id="number as value"
+        ),
+        pytest.param(
+            {"extraEnv": [{"name": "GANGER_STORE", "value": URL}]},
+            ['extraEnv[0].name: Invalid value: "GANGER_STORE"', "store.url"],
+            id="variable of the chart",
+        ),
+        pytest.param(
+            {"extraEnv": [{"name": "TZ"}] * 2}, ["extraEnv[1].name", "extraEnv[0]"], id="variable twice"
+        ),
+        pytest.param({"extraEnvFrom": [{"secret": "db"}]}, ["extraEnvFrom", "secret"], id="unknown source"),
+        pytest.param({"extraVolumes": [{"name": "ca"}]}, ["extraVolumes", "2"], id="volume without source"),
+        pytest.param(
+            {"extraVolumes": [{"name": "tls", "emptyDir": {}}]},
+            ['extraVolumes[0].name: Invalid value: "tls"', "the chart"],
+            id="volume of the chart",
+        ),
+        pytest.param({"extraVolumeMounts": [{"name": "ca"}]}, ["mountPath"], id="mount without path"),
+        pytest.param(
+            DATABASE_CA | {"extraVolumes": []},
+            ["extraVolumeMounts[0].name", "extraVolumes"],
+            id="mount without volume",
+        ),
+        pytest.param(
+            DATABASE_CA | {"extraVolumeMounts": [{"name": "db-ca", "mountPath": "/etc/ganger/tls/"}]},
+            ["extraVolumeMounts[0].mountPath", "the chart"],
+            id="path of the chart",
+        ),
+        pytest.param({"podAnnotations": {"a": True}}, ["podAnnotations", "string"], id="boolean annotation"),
+        pytest.param(
+            {"podAnnotations": {"checksum/config": "1"}},
+            ["podAnnotations", "checksum/config"],
+            id="annotation of the chart",
+        ),
+        pytest.param({"serviceAccount": {"name": "mine"}}, ["serviceAccount", "name"], id="account name"),
     ],
 )
 def test_a_bad_value_is_named(values: Any, words: list[str]) -> None:

@@ -11,6 +11,7 @@ import pytest
 from ganger.cli.main import ganger
 from ganger.domain.log.scheduler_version import VERSION
 from support.commands.deployed import (
+    POSTGRESQL,
     REPO,
     SCHEDULER,
     SQLITE,
@@ -22,7 +23,7 @@ from support.commands.deployed import (
 )
 
 PAGE = (REPO / "docs" / "operate.md").read_text()
-OVERLAY = re.findall(r"```yaml\n(.*?)```", PAGE, re.DOTALL)
+OVERLAY, OPENSHIFT, RESTORE = re.findall(r"```yaml\n((?:resources|patches):.*?)```", PAGE, re.DOTALL)
 each_recorder = pytest.mark.parametrize("folder", VARIANTS, ids=lambda folder: folder.name)
 each_variant = pytest.mark.parametrize("folder", [*VARIANTS, SCHEDULER], ids=lambda folder: folder.name)
 
@@ -118,14 +119,27 @@ def test_two_schedulers_replace_the_recorder() -> None:
 
 @each_variant
 def test_the_overlay_of_the_docs_builds(folder: Path, tmp_path: Path) -> None:
-    _write_overlay(OVERLAY[0], folder, tmp_path)
+    _write_overlay(OVERLAY, folder, tmp_path)
     assert {each["image"] for _, each in containers(tmp_path)} == {f"registry.example.com/ganger:{VERSION}"}
 
 
 def test_the_patch_of_the_docs_gives_all_containers_the_restored_store(tmp_path: Path) -> None:
-    _write_overlay("".join(OVERLAY), SQLITE, tmp_path)
+    _write_overlay(OVERLAY + RESTORE, SQLITE, tmp_path)
     restored = {"name": "GANGER_STORE", "value": "/var/lib/ganger/restored.db"}
     assert [restored in each["env"] for _, each in containers(tmp_path)] == [True, True]
+
+
+@pytest.mark.parametrize(
+    ("folder", "patch"),
+    [(POSTGRESQL, ""), (SCHEDULER, ""), (SQLITE, OPENSHIFT)],
+    ids=["deploy", "scheduler", "sqlite"],
+)
+def test_openshift_may_choose_the_user_and_the_group(folder: Path, patch: str, tmp_path: Path) -> None:
+    _write_overlay(OVERLAY + patch, folder, tmp_path)
+    contexts = [each["securityContext"] for pod, one in containers(tmp_path) for each in (pod["spec"], one)]
+    assert {key for each in contexts for key in each} & {"runAsNonRoot", "runAsUser", "fsGroup"} == {
+        "runAsNonRoot"
+    }
 
 
 def _write_overlay(text: str, base: Path, folder: Path) -> None:

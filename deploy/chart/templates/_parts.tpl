@@ -3,9 +3,10 @@
 {app.kubernetes.io/name: ganger, app.kubernetes.io/component: {{ . }}}
 {{- end }}
 
-{{/* The metadata of an object in the namespace. Takes the root and the name. */}}
+{{/* The metadata of an object in the namespace. Takes the root, the name, and optionally annotations. */}}
 {{- define "ganger.metadata" -}}
-{name: {{ index . 1 }}, namespace: {{ (index . 0).Release.Namespace | quote }}, labels: {app.kubernetes.io/name: ganger}}
+{name: {{ index . 1 }}, namespace: {{ (index . 0).Release.Namespace | quote }}, labels: {app.kubernetes.io/name: ganger}
+{{- range slice . 2 | compact }}, annotations: {{ toJson . }}{{ end -}} }
 {{- end }}
 
 {{/* A file that the chart shares with others. Takes the root and its name. */}}
@@ -56,6 +57,13 @@ topologySpreadConstraints:
       matchLabels: {{ include "ganger.selector" . }}
 {{- end }}
 
+{{/* The items of a list of the values, to follow those of the chart. */}}
+{{- define "ganger.more" -}}
+{{- range . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
 {{/* What each container has. It ends with `env`, so more variables can follow. */}}
 {{- define "ganger.container" -}}
 image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
@@ -64,6 +72,9 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 terminationMessagePolicy: FallbackToLogsOnError
+{{- with .Values.extraEnvFrom }}
+envFrom: {{ toJson . }}
+{{- end }}
 env:
   - name: GANGER_STORE
     valueFrom:

@@ -6,6 +6,9 @@
 {{- range include "ganger.file" (list $ $file) | splitList "\n---" }}
 {{- $object := fromYaml . }}
 {{- $_ := set $object.metadata "labels" (dict "app.kubernetes.io/name" "ganger") }}
+{{- if and (eq $object.kind "ServiceAccount") ($.Values.serviceAccount).annotations }}
+{{- $_ := set $object.metadata "annotations" $.Values.serviceAccount.annotations }}
+{{- end }}
 {{- range ternary (list $object.metadata) $object.subjects (eq $object.kind "ServiceAccount") }}
 {{- $_ := set . "namespace" $.Release.Namespace }}
 {{- end }}

@@ -19,6 +19,9 @@ spec:
         {{- if $config }}
         checksum/config: {{ sha256sum $config | quote }} # the file is read at the start
         {{- end }}
+        {{- with .Values.podAnnotations }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
     spec:
       serviceAccountName: ganger-{{ $mode }}
       {{- include "ganger.pod" . | nindent 6 }}
@@ -29,11 +32,13 @@ spec:
         - name: upgrade
           args: [db, upgrade]
           {{- include "ganger.container" . | nindent 10 }}
+            {{- include "ganger.more" .Values.extraEnv | indent 12 }}
           resources:
             requests: {cpu: 100m, memory: 256Mi}
             limits: {memory: 1Gi}
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
+            {{- include "ganger.more" .Values.extraVolumeMounts | indent 12 }}
       containers:
         - name: {{ $mode }}
           args:
@@ -52,6 +57,7 @@ spec:
             - {{ quote . }}
             {{- end }}
           {{- include "ganger.container" . | nindent 10 }}
+            {{- include "ganger.more" .Values.extraEnv | indent 12 }}
           ports:
             - {name: metrics, containerPort: 8471}
           {{- include "ganger.probes" "port: metrics" | nindent 10 }}
@@ -61,11 +67,13 @@ spec:
             {{- if $config }}
             - {name: config, mountPath: /etc/ganger/config, readOnly: true}
             {{- end }}
+            {{- include "ganger.more" .Values.extraVolumeMounts | indent 12 }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- if $config }}
         - {name: config, configMap: {name: ganger-scheduler}}
         {{- end }}
+        {{- include "ganger.more" .Values.extraVolumes | indent 8 }}
 {{- if $schedules }}
 ---
 {{ include "ganger.budget" (list . $mode) }}

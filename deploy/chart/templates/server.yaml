@@ -9,6 +9,9 @@ spec:
   template:
     metadata:
       labels: {{ include "ganger.selector" "server" }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       serviceAccountName: ganger-server
       {{- include "ganger.pod" . | nindent 6 }}
@@ -31,6 +34,7 @@ spec:
             - name: NAMESPACE
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
+            {{- include "ganger.more" .Values.extraEnv | indent 12 }}
           ports:
             - {name: https, containerPort: 8470}
           {{- include "ganger.probes" "port: https, scheme: HTTPS" | nindent 10 }}
@@ -41,13 +45,15 @@ spec:
           volumeMounts:
             - {name: tmp, mountPath: /tmp}
             - {name: tls, mountPath: /etc/ganger/tls, readOnly: true}
+            {{- include "ganger.more" .Values.extraVolumeMounts | indent 12 }}
       volumes:
         - {name: tmp, emptyDir: {}}
         - {name: tls, secret: {secretName: {{ quote .Values.server.tlsSecret }}}}
+        {{- include "ganger.more" .Values.extraVolumes | indent 8 }}
 ---
 apiVersion: v1
 kind: Service
-metadata: {{ include "ganger.metadata" (list . "ganger") }}
+metadata: {{ include "ganger.metadata" (list . "ganger" (.Values.service).annotations) }}
 spec:
   selector: {{ include "ganger.selector" "server" }}
   ports:
@@ -57,7 +63,7 @@ spec:
 ---
 apiVersion: v1
 kind: ServiceAccount
-metadata: {{ include "ganger.metadata" (list . "ganger-server") }}
+metadata: {{ include "ganger.metadata" (list . "ganger-server" (.Values.serviceAccount).annotations) }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
