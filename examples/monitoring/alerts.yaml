@@ -1,6 +1,7 @@
 # Prometheus' alert rules for ganger. The key `groups` also fits the spec of a PrometheusRule.
 # Its PodMonitor or ServiceMonitor needs `honorLabels: true`, or `namespace` is that of ganger and not of the job.
 # Replace https://ganger.example.com by the address of your ganger server.
+# Clusters that share a Prometheus need different names (clusterName, or GANGER_CLUSTER): the rules group by `cluster`.
 groups:
   - name: ganger
     rules:
@@ -68,11 +69,19 @@ groups:
           summary: The jobs of {{ $labels.cluster }} are not being checked, so alerts about them may be wrong.
           page: https://ganger.example.com/clusters/{{ $labels.cluster }}/ui/why
       - alert: GangerRecorderDown
-        expr: absent(ganger_recorder_events_total)
+        # The first part is for one of several clusters, which it remembers for a day. The second is for all of them.
+        expr: |
+          (
+            max by (cluster) (max_over_time(ganger_recorder_events_total[1d]))
+            unless max by (cluster) (ganger_recorder_events_total)
+          )
+          or absent_over_time(ganger_recorder_events_total[1d])
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: No recorder or scheduler answers. The log may miss what happens now, and ganger may bind no Pod.
+          summary: >-
+            No recorder or scheduler{{ with $labels.cluster }} of {{ . }}{{ end }} answers.
+            The log may miss what happens now, and ganger may bind no Pod.
       - alert: GangerRecorderBehind
         expr: max by (cluster) (ganger_recorder_behind_seconds and ganger_recorder_watched == 1) > 60
         for: 5m

@@ -138,3 +138,28 @@ tests:
             exp_annotations:
               summary: The jobs of prod are not being checked, so alerts about them may be wrong.
               page: https://ganger.example.com/clusters/prod/ui/why
+  - name: a recorder that is down alerts for its cluster, although another cluster answers
+    interval: 1m
+    input_series:
+      - {series: 'ganger_recorder_events_total{instance="a", cluster="prod"}', values: 0x3 stale}
+      - {series: 'ganger_recorder_events_total{instance="b", cluster="lab"}', values: 0x3 stale}
+      - {series: 'ganger_recorder_events_total{instance="c", cluster="lab"}', values: _x5 0x20}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: GangerRecorderDown, exp_alerts: []}
+      - eval_time: 10m
+        alertname: GangerRecorderDown
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: prod}
+            exp_annotations:
+              summary: >-
+                No recorder or scheduler of prod answers.
+                The log may miss what happens now, and ganger may bind no Pod.
+  - name: a recorder that has never answered alerts
+    interval: 1m
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: GangerRecorderDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: No recorder or scheduler answers. The log may miss what happens now, and ganger may bind no Pod.
