@@ -8,6 +8,7 @@ import pytest
 import yaml
 
 pytest_plugins = (
+    "support.api_servers.shared_planes",
     "support.suite.golden",
     "support.suite.made_once",
     "support.suite.processes",

@@ -1,6 +1,7 @@
 """A real control plane with `deploy/scheduler/` applied, and a stand-in for its kubelets."""
 
 import json
+import os
 import signal
 import subprocess
 from collections.abc import Callable, Iterator, Sequence
@@ -13,7 +14,9 @@ from ganger.testing.manifests import Manifest, pod
 from real_cluster.gateway import Gateway, gateway
 from support.api_servers.real_api_server import TIMEOUT_S, RealApiServer, real_api_server, running, wait_until
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import SCHEDULER, deployed
+from support.commands.forking import Forked
 from support.commands.serving import GANGER
 
 NAME_LABEL = "pod-group.scheduling.sigs.k8s.io/name"
@@ -73,6 +76,13 @@ def real_cluster(folder: Path, *, controllers: str = "") -> Iterator["RealCluste
 
 
 @contextmanager
+def shared_cluster(folder: Path, *, controllers: str = "", forked: bool = True) -> Iterator["RealCluster"]:
+    """For tests: the same on a shared control plane. See `forking.py` for what a fork cannot show."""
+    with shared_api_server(folder, controllers=controllers) as server:
+        yield RealCluster(server, folder, forked=forked and "GANGER" not in os.environ)
+
+
+@contextmanager
 def stopped(process: subprocess.Popen[bytes]) -> Iterator[None]:
     """Pause `process`."""
     process.send_signal(signal.SIGSTOP)
@@ -85,8 +95,9 @@ def stopped(process: subprocess.Popen[bytes]) -> Iterator[None]:
 class RealCluster:
     """Nodes, and the namespace `default`. Schedulers have their logs in `folder`."""
 
-    def __init__(self, server: RealApiServer, folder: Path) -> None:
+    def __init__(self, server: RealApiServer, folder: Path, *, forked: bool = False) -> None:
         self.client = server.client
+        self._forked = forked
         self.folder = folder
         self._starts = count(1)
         for kind, path in _DEPLOYED.items():
@@ -105,7 +116,8 @@ class RealCluster:
         """`ganger schedule`, with the token of its service account. It is killed at the end."""
         command = [GANGER, "--store", store, "schedule", "--kubeconfig", self._kubeconfig, *options]
         with (self.folder / f"ganger-{next(self._starts)}.log").open("wb") as log:
-            process = subprocess.Popen([*through, *command], stdout=log, stderr=log)
+            starting = Forked if self._forked and not through else subprocess.Popen
+            process = starting([*through, *command], stdout=log, stderr=log)
         try:
             yield process
         finally:

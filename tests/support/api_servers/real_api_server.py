@@ -12,6 +12,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
+from functools import cache
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -43,6 +44,7 @@ class RealApiServer(NamedTuple):
     url: str
     cluster: Mapping[str, Any]
     client: httpx2.Client
+    etcd_url: str
 
     @property
     def serves_pod_groups(self) -> bool:
@@ -89,8 +91,21 @@ def real_api_server(
     Pods need a ServiceAccount only if the controller which makes the default one runs. There is no kubelet,
     so a new Node has the taint `not-ready` until a test removes it.
     """
-    has_accounts = not {"*", "serviceaccount"}.isdisjoint(controllers.split(","))
-    gates = {"feature_gates": "GenericWorkload=true"} if _minor_version() >= POD_GROUPS_SINCE else {}
+    with (
+        bare_api_server(folder, has_accounts=makes_accounts(controllers)) as server,
+        running_beside(server, folder, controllers=controllers, scheduler=scheduler),
+    ):
+        yield server
+
+
+def makes_accounts(controllers: str) -> bool:
+    return not {"*", "serviceaccount"}.isdisjoint(controllers.split(","))
+
+
+@contextmanager
+def bare_api_server(folder: Path, *, has_accounts: bool) -> Iterator[RealApiServer]:
+    """etcd and kube-apiserver alone."""
+    gates = _gates()
     authority = trustme.CA()
     certificate = authority.issue_cert("127.0.0.1")
     authority.cert_pem.write_to_path(folder / "ca.crt")
@@ -144,23 +159,31 @@ def real_api_server(
         )
         with client:
             wait_until(lambda: _is_ready(client), "kube-apiserver is ready")
-            server = RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client)
-            common = {
-                "kubeconfig": _kubeconfig(folder, server),
-                "leader_elect": False,
-                "secure_port": 0,
-                **gates,
-            }
-            if controllers:
-                fast = {"kube_api_qps": 1000, "kube_api_burst": 1000}
-                stack.enter_context(
-                    running(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
-                )
-            if scheduler:
-                stack.enter_context(running(folder, "kube-scheduler", **common))
-            yield server
+            yield RealApiServer(url, {"certificate-authority": str(folder / "ca.crt")}, client, etcd)
 
 
+@contextmanager
+def running_beside(
+    server: RealApiServer, folder: Path, *, controllers: str, scheduler: bool
+) -> Iterator[None]:
+    """kube-controller-manager and kube-scheduler, as far as they are wanted. Writes `admin.kubeconfig`."""
+    common = {"kubeconfig": _kubeconfig(folder, server), "leader_elect": False, "secure_port": 0, **_gates()}
+    with ExitStack() as stack:
+        if controllers:
+            fast = {"kube_api_qps": 1000, "kube_api_burst": 1000}
+            stack.enter_context(
+                running(folder, "kube-controller-manager", controllers=controllers, **fast, **common)
+            )
+        if scheduler:
+            stack.enter_context(running(folder, "kube-scheduler", **common))
+        yield
+
+
+def _gates() -> dict[str, str]:
+    return {"feature_gates": "GenericWorkload=true"} if _minor_version() >= POD_GROUPS_SINCE else {}
+
+
+@cache
 def _minor_version() -> int:
     printed = subprocess.check_output([Path(ASSETS or "", "kube-apiserver"), "--version"], text=True)
     return int(re.findall(r"v1\.(\d+)", printed)[0])

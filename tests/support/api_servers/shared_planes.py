@@ -1,0 +1,132 @@
+"""Control planes that the tests of one process use one after the other, since a start takes seconds.
+
+etcd and kube-apiserver stay. Each user gets its own controllers, scheduler and folder. After each user, etcd
+gets back the content that it had at the start: no finalizer, grace period or namespace can prevent that.
+"""
+
+import shutil
+import time
+from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
+
+import httpx2
+
+from support.api_servers.real_api_server import (
+    TIMEOUT_S,
+    RealApiServer,
+    bare_api_server,
+    makes_accounts,
+    running_beside,
+    wait_until,
+)
+
+IDLE_S = 60
+"""A plane without a user ends after this time, in which it has used a third of the CPU of a start."""
+
+_OWN_LEASE = "/registry/leases/kube-system/apiserver-"
+_DEFINITIONS = "/registry/apiextensions.k8s.io/customresourcedefinitions/"
+_ADMISSION = ("/registry/validating", "/registry/mutating")
+_DISCOVERY = ("application/json", "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList")
+_IN_ONE_TRANSACTION = 128
+
+
+class _Plane:
+    def __init__(self, *, has_accounts: bool) -> None:
+        self.has_accounts, self.idle_since = has_accounts, 0.0
+        with ExitStack() as stack:
+            self.folder = Path(stack.enter_context(TemporaryDirectory(prefix="ganger-plane-")))
+            self.server = stack.enter_context(bare_api_server(self.folder, has_accounts=has_accounts))
+            self._etcd = stack.enter_context(
+                httpx2.Client(base_url=self.server.etcd_url, timeout=TIMEOUT_S, trust_env=False)
+            )
+            self._at_start = self._content()
+            self.end = stack.pop_all().close
+
+    def reset(self) -> bool:
+        """False after an admission policy or a webhook: nothing tells when the server has forgotten it."""
+        keys = self._content().keys() - self._at_start.keys()
+        if any(key.startswith(_ADMISSION) for key in keys):
+            return False
+        groups = {key.removeprefix(_DEFINITIONS).partition(".")[2] for key in keys if _DEFINITIONS in key}
+        wait_until(lambda: not self._restore() and not any(map(self._serves, groups)), "the cluster is empty")
+        return True
+
+    def _restore(self) -> bool:
+        """Whether there was a change to undo."""
+        now = self._content()
+        steps = [
+            {"request_delete_range": {"key": _encoded(key)}} for key in now.keys() - self._at_start.keys()
+        ]
+        steps += [
+            {"request_put": {"key": _encoded(key), "value": value}}
+            for key, value in self._at_start.items() - now.items()
+        ]
+        for first in range(0, len(steps), _IN_ONE_TRANSACTION):
+            self._ask("txn", success=steps[first : first + _IN_ONE_TRANSACTION])
+        return bool(steps)
+
+    def _content(self) -> dict[str, str]:
+        found = self._ask("range", key=_encoded("/registry/"), range_end=_encoded("/registry0"))["kvs"]
+        content = {b64decode(each["key"]).decode(): each["value"] for each in found}
+        return {key: value for key, value in content.items() if not key.startswith(_OWN_LEASE)}
+
+    def _serves(self, group: str) -> bool:
+        lists = (self.server.client.get("/apis", headers={"Accept": media}) for media in _DISCOVERY)
+        return any(f'"{group}"' in each.raise_for_status().text for each in lists)
+
+    def _ask(self, method: str, **body: object) -> Any:
+        return self._etcd.post(f"/v3/kv/{method}", json=body).raise_for_status().json()
+
+
+_idle: list[_Plane] = []
+
+
+@contextmanager
+def shared_api_server(
+    folder: Path, *, controllers: str = "", scheduler: bool = False
+) -> Iterator[RealApiServer]:
+    """As `real_api_server`, and nobody else uses the cluster meanwhile. After an error, its plane ends."""
+    plane = _take(has_accounts=makes_accounts(controllers))
+    with ExitStack() as ending:
+        ending.callback(plane.end)
+        for name in ("ca.crt", "server.pem"):
+            shutil.copy(plane.folder / name, folder)
+        try:
+            with running_beside(plane.server, folder, controllers=controllers, scheduler=scheduler):
+                yield plane.server
+        finally:
+            for log in plane.folder.glob("*.log"):
+                shutil.copy(log, folder)
+        if plane.reset():
+            ending.pop_all()
+            plane.idle_since = time.monotonic()
+            _idle.append(plane)
+
+
+def pytest_runtest_logfinish() -> None:
+    _end_idle(IDLE_S)
+
+
+def pytest_unconfigure() -> None:
+    _end_idle(0)
+
+
+def _take(*, has_accounts: bool) -> _Plane:
+    for plane in reversed(_idle):
+        if plane.has_accounts == has_accounts:
+            _idle.remove(plane)
+            return plane
+    return _Plane(has_accounts=has_accounts)
+
+
+def _end_idle(after_s: float) -> None:
+    while _idle and time.monotonic() - _idle[0].idle_since >= after_s:
+        _idle.pop(0).end()
+
+
+def _encoded(key: str) -> str:
+    return b64encode(key.encode()).decode()
