@@ -14,7 +14,7 @@ import pytest
 from ganger.replay.planning import plan as planning
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node, pod
-from real_cluster.cluster import real_cluster
+from real_cluster.cluster import shared_cluster
 from real_cluster.short_jobs import NODES, record_short_jobs
 from reference.gpu_policy import made_up_trace
 from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_programs, wait_until
@@ -185,7 +185,7 @@ def test_dask_gives_the_same_answer_although_a_worker_is_killed(ganger, folder, 
 
 @pytest.mark.skipif(not has_programs(), reason=HOW_TO_INSTALL)
 def test_a_record_of_a_real_kube_apiserver_is_planned_under_both_policies(ganger, folder):
-    with real_cluster(folder, controllers="job") as cluster:
+    with shared_cluster(folder, controllers="job") as cluster:
         record_short_jobs(cluster, folder / "ganger.db", jobs=20, every_s=0.02, most_s=2)
     plan = json.loads(ganger.out("plan", "-o", "json"))
     assert [(run["policy"], run["nodes"]) for run in plan["runs"]] == [

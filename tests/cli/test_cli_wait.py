@@ -11,7 +11,8 @@ from ganger.cli import waiting
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.cli.targets import AskedName
-from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 from support.commands.forking import BIN, Forked
 from support.commands.serving import serving
@@ -69,7 +70,7 @@ def test_bad_input_gets_one_line(ganger, words, said):
 
 @needs_assets
 def test_on_a_real_control_plane(ganger, tmp_path):
-    with real_api_server(tmp_path, controllers="job") as server:
+    with shared_api_server(tmp_path, controllers="job") as server:
         source = ("--kubeconfig", str(tmp_path / "admin.kubeconfig"), "--context", "real")
         server.post("/api/v1/nodes", NODE)
         _set_status(server, "/api/v1/nodes/n", conditions=[{"type": "Ready", "status": "True"}])

@@ -15,7 +15,8 @@ from ganger.cli.policies import config_in_file
 from ganger.domain.admission.configuration.policy import written_policy
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
 from ganger.domain.log.scheduler_version import VERSION
-from support.api_servers.real_api_server import needs_assets, real_api_server
+from support.api_servers.real_api_server import needs_assets
+from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import POSTGRESQL, REPO, SCHEDULER, deployed, kustomized
 
 pytestmark = [
@@ -253,8 +254,7 @@ def test_a_clone_without_links_is_told(tmp_path: Path) -> None:
 
 @needs_assets
 def test_a_real_server_takes_a_recorder_and_then_a_scheduler(tmp_path: Path, monkeypatch) -> None:
-    """A server of its own, since helm refuses the ClusterRoles that others have applied."""
-    with real_api_server(tmp_path) as server:
+    with shared_api_server(tmp_path) as server:
         monkeypatch.setenv("KUBECACHEDIR", str(tmp_path / "cache"))
         there = "--install", "--namespace=ganger", f"--kubeconfig={tmp_path / 'admin.kubeconfig'}"
         server.post("/api/v1/namespaces", *deployed("Namespace").values())

@@ -17,8 +17,9 @@ from ganger.live.reading.following import follow
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.api_servers.real_api_server import RealApiServer, needs_assets, real_api_server, wait_until
+from support.api_servers.real_api_server import RealApiServer, needs_assets, wait_until
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 from support.commands.serving import serving
 from support.commands.ui_process import client_of, running, stop
@@ -34,7 +35,7 @@ class _Server(Protocol):
 
 @pytest.fixture(scope="module")
 def real(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealApiServer]:
-    with real_api_server(tmp_path_factory.mktemp("real")) as server:
+    with shared_api_server(tmp_path_factory.mktemp("real")) as server:
         yield server
 
 

@@ -22,7 +22,7 @@ from ganger.store.leases import standing_of
 from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import SystemClock, wall_us
 from ganger.worker.cluster import Cluster
-from real_cluster.cluster import node_of, real_cluster
+from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.scripted_api_server import write_kubeconfig
@@ -161,7 +161,7 @@ def test_a_replica_that_starts_with_a_wrong_clock_waits(real, sqlite_path):
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    with real_cluster(tmp_path_factory.mktemp("real")) as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("real")) as cluster:
         cluster.create(node("n1"))
         yield cluster
 

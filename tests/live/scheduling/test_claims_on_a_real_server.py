@@ -25,8 +25,9 @@ from ganger.live.scheduling.claims.claim_actuator import ClaimActuator
 from ganger.live.scheduling.requests import MERGE_PATCH, RequestPool, no_answer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
+from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.scripted_api_server import write_kubeconfig
+from support.api_servers.shared_planes import shared_api_server
 from support.objects import devices, volumes
 from support.objects.build import node, pod
 from support.paths import REPO
@@ -53,7 +54,7 @@ NUMBERS = count()
 
 @pytest.fixture(scope="module")
 def real(tmp_path_factory):
-    with real_api_server(tmp_path_factory.mktemp("real"), controllers="persistentvolume-binder") as server:
+    with shared_api_server(tmp_path_factory.mktemp("real"), controllers="persistentvolume-binder") as server:
         role = next(each for each in yaml.safe_load_all(ROLE.read_text()) if each["kind"] == "ClusterRole")
         server.post(f"{RBAC}/clusterroles", role)
         binding = {

@@ -12,7 +12,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
 from ganger.worker.clocks import wall_us
-from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
 from real_cluster.gateway import Gateway, Refusal
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from tests.live.scheduling.test_gpu_policy_on_a_real_server import (
@@ -48,7 +48,7 @@ REFUSES_DRY_RUNS, REFUSES_BINDINGS = "refuses-dry-runs", "refuses-bindings"
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[World, Gateway]]:
     folder = tmp_path_factory.mktemp("failures")
-    with real_cluster(folder, controllers="job") as cluster:
+    with shared_cluster(folder, controllers="job") as cluster:
         with cluster.behind_a_gateway() as gateway, ExitStack() as stack:
             world = World(cluster, stack)
             post(world, "/api/v1/namespaces", *({"metadata": {"name": team}} for team in TEAMS))

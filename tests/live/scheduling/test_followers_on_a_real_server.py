@@ -7,7 +7,7 @@ import pytest
 
 from ganger.testing.manifests import Manifest, node, pod
 from real_cluster import large_gang
-from real_cluster.cluster import RealCluster, is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import RealCluster, is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from support.commands.serving import GANGER
 from support.objects.leaders import RACK, Unit, group_of_set, job_of_set
@@ -32,7 +32,7 @@ CRD = {
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    with real_cluster(tmp_path_factory.mktemp("followers")) as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("followers")) as cluster:
         yield cluster
 
 

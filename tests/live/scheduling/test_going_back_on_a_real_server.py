@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from ganger.testing.manifests import node, pod
-from real_cluster.cluster import is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets
 from support.stores.going_back import backed_up
 
@@ -13,7 +13,7 @@ def test_no_node_is_overbooked_and_no_pod_forgotten(tmp_path: Path, postgres_url
     def whole_node(name: str) -> dict[str, object]:
         return pod(name, gpu=8, schedulerName="ganger")
 
-    with real_cluster(tmp_path) as cluster, cluster.ganger(postgres_url) as scheduler:
+    with shared_cluster(tmp_path) as cluster, cluster.ganger(postgres_url) as scheduler:
         cluster.create(node("n1", gpu=8), pod("small", schedulerName="ganger"))
         cluster.wait_for(lambda pods: node_of(pods["small"]), "the scheduler runs")
         with backed_up(postgres_url) as restore:

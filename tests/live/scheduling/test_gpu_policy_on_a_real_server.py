@@ -19,7 +19,7 @@ from real_cluster.cluster import (
     has_ended,
     is_unschedulable,
     node_of,
-    real_cluster,
+    shared_cluster,
 )
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 
@@ -129,7 +129,7 @@ class World:
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
-    with real_cluster(tmp_path_factory.mktemp("gpu"), controllers="job") as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("gpu"), controllers="job") as cluster:
         with ExitStack() as stack:
             yield (world := World(cluster, stack))
         assert "with the policy gpu" in cluster.notes()

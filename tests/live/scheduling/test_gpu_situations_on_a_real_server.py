@@ -10,7 +10,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.testing.manifests import Manifest, node, pod, priority_class
 from ganger.worker.clocks import wall_us
-from real_cluster.cluster import gang_labels, is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import gang_labels, is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects import devices
 from tests.live.scheduling.test_gangs_of_kueue import KUEUE
@@ -39,7 +39,7 @@ DRA = "/apis/resource.k8s.io/v1"
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
     folder = tmp_path_factory.mktemp("situations")
-    with real_cluster(folder, controllers="job,deployment,replicaset") as cluster:
+    with shared_cluster(folder, controllers="job,deployment,replicaset") as cluster:
         with ExitStack() as stack:
             world = World(cluster, stack)
             names = {"scope": "Cluster", "names": {"kind": "Topology", "plural": "topologies"}}

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from ganger.testing.manifests import node, pod
-from real_cluster.cluster import node_of, real_cluster
+from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from tests.live.scheduling.test_gangs_of_kueue import KUEUE, QUEUED, in_group, workload
 from tests.live.scheduling.test_whole_gangs_on_a_real_server import VOLCANO_CRD
@@ -27,7 +27,7 @@ def test_a_stateful_set_in_a_queue_starts_pod_by_pod(tmp_path: Path) -> None:
     marks = {key: in_group("any", 2)["metadata"][key] for key in ("labels", "annotations")}
     template = {"metadata": marks, "spec": pod("any", gpu=1, schedulerName="ganger")["spec"]}
     spec = {"replicas": 2, "selector": {"matchLabels": QUEUED}, "template": template}
-    with real_cluster(tmp_path, controllers="statefulset") as cluster:
+    with shared_cluster(tmp_path, controllers="statefulset") as cluster:
         post = cluster.client.post
         post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=CRD).raise_for_status()
         wait_until(lambda: post(WORKLOADS, json=workload(2)).is_success, "the Workload is there")

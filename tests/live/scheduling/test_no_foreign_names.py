@@ -12,7 +12,7 @@ from ganger.testing.manifests import group, node, pod, priority_class, within
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker
-from real_cluster.cluster import gang_labels, real_cluster
+from real_cluster.cluster import gang_labels, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects import devices, volumes
 
@@ -100,7 +100,7 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
 
 @needs_assets
 def test_a_real_server_gets_no_foreign_name(tmp_path):
-    with real_cluster(tmp_path) as cluster, cluster.ganger(str(tmp_path / "ganger.db")):
+    with shared_cluster(tmp_path) as cluster, cluster.ganger(str(tmp_path / "ganger.db")):
         cluster.create(N1)
         holder = theirs(gpu=1, node="n1", **apart_from("web", "zzapp"))
         for path, body in (("namespaces", NAMESPACE), ("namespaces/zzteam/pods", holder)):

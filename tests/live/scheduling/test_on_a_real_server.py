@@ -12,7 +12,7 @@ from ganger.replay.simulating.scenarios import Scenario, find_scenarios
 from ganger.testing.manifests import node, pod
 from real_cluster import two_jobs
 from real_cluster.at_rest import reading
-from real_cluster.cluster import RealCluster, gang_labels, is_unschedulable, real_cluster
+from real_cluster.cluster import RealCluster, gang_labels, is_unschedulable, shared_cluster
 from real_cluster.labelled import LabelledRun, obstacles
 from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
 from support.commands.serving import GANGER
@@ -25,7 +25,7 @@ SCENARIOS = [
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    with real_cluster(tmp_path_factory.mktemp("real"), controllers="job") as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("real"), controllers="job") as cluster:
         yield cluster
 
 

@@ -13,7 +13,7 @@ from ganger.live.api_server.errors import Unreachable
 from ganger.store.errors import StoreFull, StoreReadOnly
 from ganger.testing.manifests import node, pod
 from ganger.worker.peers import TTL_S
-from real_cluster.cluster import node_of, real_cluster
+from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.binding_api_server import BindingApiServer
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.running.replicas import World
@@ -169,7 +169,7 @@ def test_an_admission_policy_refuses_the_lease_and_then_all_bindings(tmp_path):
         return httpx2.Client(base_url=url, trust_env=False, timeout=30)
 
     with (
-        real_cluster(tmp_path) as cluster,
+        shared_cluster(tmp_path) as cluster,
         cluster.ganger(store, "--metrics-port", "0"),
         port(0) as leader,
     ):

@@ -10,7 +10,7 @@ import pytest
 from ganger.domain.log.events import KindListed, NotWatched, PodAdded, PodAssumed
 from ganger.testing.manifests import node, pod
 from real_cluster.at_rest import reading
-from real_cluster.cluster import RealCluster, node_of, real_cluster, stopped
+from real_cluster.cluster import RealCluster, node_of, shared_cluster, stopped
 from support.api_servers.real_api_server import needs_assets, wait_until
 
 pytestmark = needs_assets
@@ -20,7 +20,7 @@ PATIENCE_S = 60
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    with real_cluster(tmp_path_factory.mktemp("real")) as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("real"), forked=False) as cluster:
         yield cluster
 
 

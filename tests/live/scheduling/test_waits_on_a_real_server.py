@@ -10,7 +10,7 @@ from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.testing.manifests import Manifest
 from ganger.worker.clocks import wall_us
-from real_cluster.cluster import RealCluster, real_cluster
+from real_cluster.cluster import RealCluster, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from tests.live.scheduling.test_gpu_policy_on_a_real_server import World, job, name_of
 from tests.live.scheduling.test_whole_gangs_on_a_real_server import VOLCANO_CRD
@@ -27,7 +27,7 @@ def cluster(tmp_path) -> Iterator[RealCluster]:
     crd["metadata"]["name"] = "workloads.kueue.x-k8s.io"
     crd["spec"] |= {"group": "kueue.x-k8s.io", "names": {"kind": "Workload", "plural": "workloads"}}
     crd["spec"]["versions"][0]["name"] = "v1beta2"
-    with real_cluster(tmp_path, controllers="job") as cluster:
+    with shared_cluster(tmp_path, controllers="job") as cluster:
         cluster.client.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=crd)
         wait_until(lambda: cluster.client.get(WORKLOADS).is_success, "the CRD is served")
         yield cluster

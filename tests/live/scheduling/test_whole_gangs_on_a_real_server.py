@@ -15,7 +15,7 @@ from real_cluster.cluster import (
     has_ended,
     is_unschedulable,
     node_of,
-    real_cluster,
+    shared_cluster,
 )
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.commands.serving import GANGER
@@ -53,7 +53,7 @@ def ganger(cluster: RealCluster, *words: str) -> subprocess.CompletedProcess[str
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[RealCluster]:
-    with real_cluster(tmp_path_factory.mktemp("whole"), controllers="job") as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("whole"), controllers="job") as cluster:
         cluster.client.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", json=VOLCANO_CRD)
         wait_until(lambda: cluster.client.get(VOLCANO_GROUPS).is_success, "the CRD is served")
         with cluster.ganger(str(cluster.folder / "ganger.db")):

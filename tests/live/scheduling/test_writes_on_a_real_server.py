@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 
 from ganger.testing.manifests import node, pod, priority_class
-from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
 from real_cluster.gateway import Refusal
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.commands.serving import GANGER
@@ -19,7 +19,7 @@ DISRUPTION = "DisruptionTarget"
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    with real_cluster(tmp_path_factory.mktemp("real")) as cluster:
+    with shared_cluster(tmp_path_factory.mktemp("real")) as cluster:
         yield cluster
 
 

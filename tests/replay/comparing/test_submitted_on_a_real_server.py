@@ -8,7 +8,7 @@ import os
 from random import Random
 
 from ganger.testing.manifests import GPU, node
-from real_cluster.cluster import is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.commands.cli_world import Ganger
 
@@ -69,7 +69,7 @@ def really_starts(real, job):
 
 def test_the_exit_code_of_require_start_is_what_the_cluster_then_does(tmp_path, capsys, monkeypatch):
     ganger, random, file = Ganger(capsys, monkeypatch), Random(1), tmp_path / "job.json"
-    with real_cluster(tmp_path, controllers="job,garbagecollector") as real, real.kube_scheduler():
+    with shared_cluster(tmp_path, controllers="job,garbagecollector") as real, real.kube_scheduler():
         real.create(*nodes())
         config, outcomes = str(real.folder / "admin.kubeconfig"), set()
         for number in range(int(os.environ.get("SUBMITTED_JOBS", "6"))):

@@ -15,7 +15,8 @@ from ganger.live.read_kinds.keeping import picked
 from ganger.queries.why.trial.read_edits import declared_for
 from ganger.replay.comparing.immutable_fields import as_updated
 from ganger.replay.comparing.manifest_checks import check_manifest
-from support.api_servers.real_api_server import needs_assets, real_api_server, wait_until
+from support.api_servers.real_api_server import needs_assets, wait_until
+from support.api_servers.shared_planes import shared_api_server
 from support.objects import submitted_manifests as submitted
 from support.questions.creating import case_of, creation_findings, job, spec_of
 from support.suite.rounds import rounds
@@ -43,7 +44,7 @@ CLUSTER_WIDE = {
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
     """Without controllers: that of quotas would count behind the API server, and make it inexact."""
-    with real_api_server(tmp_path_factory.mktemp("real")) as server:
+    with shared_api_server(tmp_path_factory.mktemp("real")) as server:
         for path, manifest in CLUSTER_WIDE.items():
             server.post(path, manifest)
         yield server
@@ -273,7 +274,9 @@ def test_the_words_of_an_admission_policy(server):
 
 
 def test_the_event_of_a_real_job_controller_agrees(tmp_path):
-    with real_api_server(tmp_path, controllers="job,resourcequota,serviceaccount", scheduler=True) as server:
+    with shared_api_server(
+        tmp_path, controllers="job,resourcequota,serviceaccount", scheduler=True
+    ) as server:
         team = "/api/v1/namespaces/team"
         _prepare(server, "team", quotas=[{"metadata": {"name": "cap"}, "spec": {"hard": {"pods": "0"}}}])
         wait_until(

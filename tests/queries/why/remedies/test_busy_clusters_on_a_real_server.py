@@ -8,7 +8,7 @@ import os
 from copy import deepcopy
 from random import Random
 
-from real_cluster.cluster import is_unschedulable, node_of, real_cluster
+from real_cluster.cluster import is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
@@ -67,7 +67,7 @@ def check_first_remedy(real, ganger, seed):
 
 
 def test_the_first_tested_remedy_gets_the_job_bound(tmp_path, capsys, monkeypatch):
-    with real_cluster(tmp_path) as real:
+    with shared_cluster(tmp_path) as real:
         for seed in range(int(os.environ.get("BUSY_CLUSTERS", "4"))):
             with real.kube_scheduler():
                 check_first_remedy(real, Ganger(capsys, monkeypatch), seed)

@@ -10,7 +10,8 @@ from copy import deepcopy
 import pytest
 
 from ganger.testing.manifests import pod
-from support.api_servers.real_api_server import ASSETS, needs_assets, real_api_server, wait_until
+from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
+from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 from support.questions.asking import REPORTS
 from support.suite.rounds import sample
@@ -69,7 +70,7 @@ def report(tmp_path, capsys, monkeypatch):
 def plane(tmp_path_factory):
     folder = tmp_path_factory.mktemp("plane")
     controllers = "job,garbagecollector,resourcequota,serviceaccount"
-    with real_api_server(folder, controllers=controllers, scheduler=True) as server:
+    with shared_api_server(folder, controllers=controllers, scheduler=True) as server:
         server.post("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", PYTORCH_JOBS)
         jobs = PATHS["PyTorchJob"].format("default")
         wait_until(lambda: server.client.get(jobs).is_success, "PyTorchJobs are served")

@@ -4,7 +4,8 @@ import json
 import os
 import subprocess
 
-from support.api_servers.real_api_server import ASSETS, needs_assets, real_api_server, wait_until
+from support.api_servers.real_api_server import ASSETS, needs_assets, wait_until
+from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
 
 PODS = "/api/v1/namespaces/default/pods"
@@ -43,7 +44,7 @@ def test_the_commands_finish_the_rollout(tmp_path, capsys, monkeypatch):
     def shell(command):
         return subprocess.run(["sh", "-c", command], env=env, check=True, capture_output=True).stdout
 
-    with real_api_server(
+    with shared_api_server(
         tmp_path, controllers="deployment,replicaset,serviceaccount", scheduler=True
     ) as server:
         server.post(
