@@ -21,9 +21,9 @@ from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import sample_log
 from ganger.domain.log.envelope import Draft, canonical
 from ganger.store.append import EventBatch, PendingAppends
-from ganger.store.databases.backend import Rows, StreamRow
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.log import EventLog
+from ganger.store.rows import Rows, StreamRow
 from ganger.testing.manifests import Manifest, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster

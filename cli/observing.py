@@ -3,8 +3,10 @@
 import gc
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import TYPE_CHECKING
 
 from ganger.cli.archives import first_line_of, kept, name_of
 from ganger.cli.console import Bar, note, progress
@@ -19,11 +21,13 @@ from ganger.live.reading.files import Source, Tally, opened_source
 from ganger.live.reading.following import follow
 from ganger.live.reading.later_list import two_lists
 from ganger.queries.times.moments import Moment as LogMoment
-from ganger.store.engine import Store, open_store
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import SMALL, Cluster
 from ganger.worker.listed_cluster import ListedCluster
+
+if TYPE_CHECKING:
+    from ganger.store.engine import Store
 
 _EXPORT = b'"format":"ganger-log"'
 _MOST_UNREAD = 5
@@ -54,11 +58,9 @@ def _imported(path: Path, opened: ExitStack) -> Cluster:
     """The cluster of an exported log, whose last event is its present."""
     from ganger.replay.exporting.validate_log import validate
     from ganger.replay.replay import ArchivedLog
-    from ganger.store.engine import open_store
     from ganger.store.files.importing import import_log
 
-    folder = opened.enter_context(TemporaryDirectory(prefix="ganger-"))
-    store = opened.enter_context(closing(open_store(str(Path(folder, "log.db")), create=True, durable=False)))
+    store = _temporary_store(opened)
     with progress("reading") as bar, open_archive(path, "r") as source:
         validate(ArchivedLog(path), bar)
         head = import_log(store, DEFAULT_CLUSTER, read_lines(source), progress=bar)
@@ -132,11 +134,7 @@ def open_compared(
 @contextmanager
 def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Iterator[Cluster]:
     with ExitStack() as opened:
-
-        def new_store() -> Store:
-            path = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "observed.db")
-            return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
-
+        new_store = partial(_temporary_store, opened)
         cluster = (
             ListedCluster(new_store, DEFAULT_CLUSTER, clock=clock)
             if in_memory
@@ -145,6 +143,14 @@ def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Itera
         yield cluster
         for each in dict.fromkeys(cluster.notes):
             note(each)
+
+
+def _temporary_store(opened: ExitStack) -> "Store":
+    """An empty store, which is deleted when `opened` closes."""
+    from ganger.store.engine import open_store  # SQLAlchemy, which most questions about a list do not need
+
+    path = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "observed.db")
+    return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
 
 
 def _lists(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:

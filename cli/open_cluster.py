@@ -9,32 +9,26 @@ from ganger.cli.console import note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
+from ganger.store.catalog import stream_names
 from ganger.store.engine import Store, open_store, takes_caches
 from ganger.store.errors import StoreError, StoreMissing
-from ganger.store.log import EventLog, stream_names
-from ganger.store.recorder_pages import recorded_until
+from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 from ganger.worker.missing_snapshots import save_missing_snapshots
 
 
 @contextmanager
-def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
-    """A cluster that has events. Its store is not changed unless it is `writable`.
+def open_stored(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
+    """A cluster of the store that has events. The store is not changed unless it is `writable`.
 
     Raises StoreMissing, and CannotDo if it has no events.
     """
-    if settings.observed is not None:
-        from ganger.cli.observing import open_observed
-
-        with open_observed(settings.observed) as observed:
-            yield observed
-        return
     with opened(settings, create=False, writable=writable) as store:
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
         if cluster.state.position == 0:
             raise _no_such_cluster(store, settings.cluster)
-        if cluster.state.observed is not None and recorded_until(store, settings.cluster) is None:
+        if cluster.state.observed is not None and cluster.log.recorded_until() is None:
             cluster.clock = VirtualClock(cluster.state.at)  # what an import has last is its present
         yield cluster
         _print_notes(cluster)
@@ -42,7 +36,7 @@ def open_for_reading(settings: Settings, *, writable: bool = False) -> Iterator[
 
 @contextmanager
 def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog]:
-    """The log of a cluster that has events, without its State. Raises as `open_for_reading`."""
+    """The log of a cluster that has events, without its State. Raises as `open_stored`."""
     with opened(settings, create=False, writable=writable) as store:
         log = EventLog(store, settings.cluster)
         if log.head().position == 0:

@@ -11,8 +11,9 @@ from tempfile import TemporaryDirectory
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
+from ganger.store.catalog import stream_names
 from ganger.store.engine import open_store
-from ganger.store.log import EventLog, stream_names
+from ganger.store.log import EventLog
 from ganger.testing.determinism import Processes
 from ganger.testing.machine import ClusterMachine
 

@@ -43,9 +43,8 @@ from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
 from ganger.store.files.archive import read_archive
 from ganger.store.files.compression import open_archive, read_lines
-from ganger.store.log import EventLog
+from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.snapshots import Snapshots
-from ganger.store.tables import ATTEMPT
 
 Progress = Callable[[int], None]
 """Called with the position that was reached, from time to time."""

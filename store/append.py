@@ -10,8 +10,8 @@ from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import Draft, encode_line, has_encoding
 from ganger.domain.log.hash_chain import chain
 from ganger.store.chain import Head, StoredEvent
-from ganger.store.databases.backend import EventRow, KeyRow, ObjectRow, Rows, StreamRow, SubjectRow
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
+from ganger.store.rows import EventRow, KeyRow, KeyUse, ObjectRow, Rows, StreamRow, SubjectRow
 
 Guard = Callable[[Sequence[StoredEvent]], bool]
 """Whether a decision still holds after these events, which were appended since its snapshot."""
@@ -58,16 +58,6 @@ class Appended(NamedTuple):
     last: int
     head_hash: bytes
     replayed: bool = False
-
-
-class KeyUse(NamedTuple):
-    """The batch that was appended with an idempotency key, from `first` to `last`, with the hash of
-    `last`."""
-
-    first: int
-    last: int
-    digest: bytes
-    head_hash: bytes
 
 
 class StreamHistory(Protocol):

@@ -10,11 +10,11 @@ from itertools import chain, islice
 from operator import attrgetter
 
 from ganger.domain.errors import PositionConflict
-from ganger.store.append import EventBatch, KeyUse, PendingAppends
+from ganger.store.append import EventBatch, PendingAppends
 from ganger.store.chain import Head, StoredEvent
-from ganger.store.databases.backend import StreamRow
 from ganger.store.errors import StoreError
 from ganger.store.log import Alongside, AppendOutcome, CatchUp, Check, EventLog, outcome_of
+from ganger.store.rows import KeyUse, StreamRow
 from ganger.store.snapshots import Loaded, Snapshot, Snapshots
 
 _time = attrgetter("at")

@@ -17,11 +17,13 @@ from ganger.domain.kube.locations import shown
 from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
-from ganger.store.databases.backend import Backend, Rows
+from ganger.store.databases.backend import Backend
 from ganger.store.databases.older_schema import read_as_upgraded
 from ganger.store.databases.sqlite import SQLite, is_protected, prepare_file
 from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
+from ganger.store.rows import Rows
+from ganger.store.stream_reader import StreamReader
 
 log = logging.getLogger("ganger.store")
 
@@ -80,6 +82,10 @@ class Store:
         self._check_writable()
         with self.explaining(), self.backend.writer.begin() as connection:
             yield connection
+
+    def reader_of(self, stream: str) -> StreamReader:
+        """The statements of an EventLog. It gets them here, so a log in memory does not import SQLAlchemy."""
+        return StreamReader(stream)
 
     def write_unlocked(self, rows: Rows) -> bool:
         """As `Backend.write_unlocked`. Raises StoreError."""

@@ -1,27 +1,34 @@
-"""The event log of one stream: append, read, history by subject."""
+"""The event log of one stream: append, read, history by subject.
+
+All questions import this module, also those about a file, whose log stays in memory. So it does not import
+SQLAlchemy: it gets its statements from its store.
+"""
 
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from copy import copy
-from functools import partial
-from typing import Final, NamedTuple, Self
-
-from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, select
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Final, Self
 
 from ganger.domain.errors import CorruptLog, Expired, GangerError, PositionConflict
 from ganger.domain.log.envelope import Draft
-from ganger.store.append import Appended, EventBatch, Guard, KeyUse, PendingAppends
-from ganger.store.beginnings import Beginning, Start, read_checksums, read_start
-from ganger.store.catalog import keys_with
-from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
-from ganger.store.databases.backend import StreamRow
-from ganger.store.engine import Store
+from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
+from ganger.store.beginnings import Beginning, Start
+from ganger.store.chain import Head, StoredEvent
 from ganger.store.errors import ConnectionLost, StoreError, StoreRemoved, StoreWentBack
-from ganger.store.fork_origins import read_origin
-from ganger.store.retention.stored_lines import unpacked
+from ganger.store.rows import KeyUse, StreamRow
 from ganger.store.seen_head import SeenHead
-from ganger.store.tables import beginnings, events, idempotency, objects, streams, subjects
+
+if TYPE_CHECKING:
+    from sqlalchemy import Connection
+
+    from ganger.store.engine import Store
+    from ganger.store.stream_reader import StreamReader
+
+ATTEMPT: Final = "GroupAttempted"
+PLACEMENT: Final = "PodPlaced"
+"""The event types with an index."""
 
 PAGE: Final = 1000
 """Events that are in memory at the same time during a read."""
@@ -45,77 +52,12 @@ _Writing = tuple[StreamRow, list[AppendOutcome]]
 Check = Callable[[Sequence[AppendOutcome]], None]
 """Called with the results of all batches before they are durable; raises an error to cancel them."""
 
-Alongside = Callable[[Connection], None]
+Alongside = Callable[["Connection"], None]
 """Writes more rows in the transaction of an append, while the stream is locked; raises an error to cancel."""
 
 CatchUp = Callable[[], Sequence[EventBatch]]
 """Returns the batches of an append again, based on all events of the log, while no other process can
 append."""
-
-# Frequent statements are built once, so SQLAlchemy computes their cache keys once.
-_EVENTS = select(events.c.position, events.c.type, events.c.at_us, events.c.line, events.c.hash).where(
-    events.c.stream_id == bindparam("stream_id")
-)
-_IN_ORDER = _EVENTS.order_by(events.c.position)
-_TAIL = _IN_ORDER.where(events.c.position > bindparam("after"))
-_PAGE = _TAIL.where(events.c.position <= bindparam("until"))
-_AT_POSITIONS = _IN_ORDER.where(events.c.position.in_(bindparam("positions", expanding=True)))
-
-
-class _Scattered(NamedTuple):
-    """A page of events that are not next to each other in the log, oldest or newest first."""
-
-    forward: Select[int, str, int, bytes, bytes]
-    backward: Select[int, str, int, bytes, bytes]
-
-
-def _scattered(query: Select[int, str, int, bytes, bytes], position: ColumnElement[int]) -> _Scattered:
-    """The pages of `query`, for which an index has the order of `position`."""
-    page = query.where(position > bindparam("after"), position <= bindparam("until")).limit(bindparam("size"))
-    return _Scattered(page.order_by(position), page.order_by(position.desc()))
-
-
-_OF_SUBJECT: Final = _scattered(
-    _EVENTS.join_from(
-        objects,
-        subjects,
-        and_(subjects.c.stream_id == objects.c.stream_id, subjects.c.object_id == objects.c.id),
-    )
-    .join(
-        events,
-        and_(events.c.stream_id == subjects.c.stream_id, events.c.position == subjects.c.position),
-    )
-    .where(objects.c.subject == bindparam("subject")),
-    subjects.c.position,
-)
-# The type must be in the statement, or the database does not use the partial index.
-_OF_TYPE: Final = _scattered(
-    _EVENTS.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
-)
-_ANY: Final = _scattered(_EVENTS, events.c.position)
-_OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
-    subjects.c.stream_id == bindparam("stream_id"),
-    subjects.c.object_id.in_(bindparam("ids", expanding=True)),
-    subjects.c.position <= bindparam("until"),
-)
-_BOUNDS = (
-    select(streams.c.position, streams.c.hash, streams.c.at_us)
-    .add_columns(beginnings.c.position, beginnings.c.chain_hash, beginnings.c.at_us)
-    .outerjoin_from(streams, beginnings, beginnings.c.stream_id == streams.c.id)
-    .where(streams.c.name == bindparam("stream"))
-)
-_HEAD = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
-    streams.c.name == bindparam("stream")
-)
-
-
-def stream_names(store: Store) -> list[str]:
-    """The streams that have events, by name."""
-    with store.reading() as connection:
-        found = connection.execute(
-            select(streams.c.name).where(streams.c.position > 0).order_by(streams.c.name)
-        )
-        return [name for (name,) in found]
 
 
 class EventLog:
@@ -125,10 +67,9 @@ class EventLog:
     store lacks an event that was seen through this object.
     """
 
-    may_have_recorder = True
     _is_followed = False
 
-    def __init__(self, store: Store, stream: str, *, is_followed: bool = False) -> None:
+    def __init__(self, store: "Store", stream: str, *, is_followed: bool = False) -> None:
         self.store = store
         self._is_followed = is_followed
         self._begin(stream)
@@ -136,13 +77,16 @@ class EventLog:
     def _begin(self, stream: str) -> None:
         self.stream = stream
         self.seen = SeenHead(stream)
-        self._id: int | None = None
         self._appending = threading.Lock()
         self._writing: _Writing | None = None
         self._locked: tuple[int, Connection] | None = None  # see _read_with
         self._head: StreamRow | None = None  # as last seen; checked when it is used
         self._known: dict[str, int] = {}
         self._forgotten = 0  # of the head for which `_known` is right
+
+    @cached_property
+    def _reader(self) -> "StreamReader":
+        return self.store.reader_of(self.stream)
 
     @contextmanager
     def frozen(self) -> Iterator[Self]:
@@ -157,7 +101,12 @@ class EventLog:
     def is_fork(self) -> bool:
         """Whether the log went its own way after a position of another one."""
         with self.store.reading() as connection:
-            return read_origin(connection, self.stream) is not None
+            return self._reader.is_fork(connection)
+
+    def recorded_until(self) -> int | None:
+        """When a recorder has last committed to the log, in microseconds; None if it has no recorder."""
+        with self.store.reading() as connection:
+            return self._reader.recorded_until(connection)
 
     def append(
         self,
@@ -232,7 +181,7 @@ class EventLog:
         """
         seen = self.seen.head
         with self._noting_removal(), self._reading() as connection:
-            base, head = self._bounds(connection)
+            base, head = self._reader.bounds(connection)
             self._check(connection, seen, head)
             after = after or base.position
             if after < base.position:
@@ -264,7 +213,7 @@ class EventLog:
             return [
                 event
                 for start in range(0, len(wanted), PAGE)
-                for event in self._at_positions(connection, wanted[start : start + PAGE])
+                for event in self._reader.at_positions(connection, wanted[start : start + PAGE])
             ]
 
     def history(
@@ -280,7 +229,7 @@ class EventLog:
 
         The cost depends on their number, not on the length of the log.
         """
-        yield from self._pages(_OF_SUBJECT, {"subject": subject}, after, until, limit, newest_first)
+        yield from self._pages({"subject": subject}, after, until, limit, newest_first)
 
     def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
         """The `history` of many different subjects in few queries: each event with its subject.
@@ -295,8 +244,20 @@ class EventLog:
                     yield from ((name, event) for name in about[event.position])
 
     def keys_with(self, kind: str, part: str, *, page: int, newest_first: bool = False) -> Iterator[str]:
-        """The keys with `part` in them of all objects of `kind` which events name."""
-        return keys_with(self.store, self.stream, kind, part, page=page, newest_first=newest_first)
+        """The keys with `part` in them of all objects of `kind` which events name.
+
+        A key is `namespace/name`, or `name`. By default the shortest come first. Each query reads all objects
+        of this kind. So only the first is for `page` keys, and each further one is for eight times as many.
+        """
+        known: set[str] = set()
+        while True:
+            with self.store.reading() as connection:
+                keys = self._reader.keys_with(connection, kind, part, limit=page, newest_first=newest_first)
+            yield from (each for each in keys if each not in known)
+            if len(keys) < page:
+                return
+            known.update(keys)
+            page *= 8
 
     def of_type(
         self,
@@ -311,7 +272,7 @@ class EventLog:
 
         There is an index for `GroupAttempted` and `PodPlaced`. For any other type, the whole range is read.
         """
-        yield from self._pages(_OF_TYPE, {"type": type}, after, until, limit, newest_first)
+        yield from self._pages({"type": type}, after, until, limit, newest_first)
 
     def begins_after(self) -> int:
         """The position before the first event: 0, unless the log is a window of a longer one."""
@@ -320,19 +281,18 @@ class EventLog:
     def before_first(self) -> Head:
         """The event before the first one, whose hash the log continues. It moves when the log is pruned."""
         with self._reading() as connection:
-            return self._bounds(connection)[0]
+            return self._reader.bounds(connection)[0]
 
     def start(self) -> Start | None:
         """The State at the start of a window; None for a log from position 1."""
         with self.store.reading() as connection:
-            found = read_start(connection, self.stream)
-        return None if found is None else found[0]
+            return self._reader.start(connection)
 
     def carried(self) -> Iterator[StoredEvent]:
         """The older events at the start of a window, in order."""
         with self.store.reading() as connection:
-            base, listed = self._bounds(connection)[0], read_checksums(connection, self.stream)
-        stored = self._pages(_ANY, {}, 0, base.position, None, newest_first=False)
+            base, listed = self._reader.bounds(connection)[0], self._reader.checksums(connection)
+        stored = self._pages({}, 0, base.position, None, newest_first=False)
         return (event for event in stored if listed is None or event.position in listed)
 
     def beginning(self) -> Beginning | None:
@@ -347,7 +307,7 @@ class EventLog:
         """The newest event; position 0 if there is none."""
         seen = self.seen.head
         with self._noting_removal(), self.store.reading() as connection:
-            head = self._head_in(connection)
+            head = self._reader.head(connection)
             self._check(connection, seen, head)
             return head
 
@@ -355,13 +315,10 @@ class EventLog:
         """The last position whose time is not after `at` (microseconds). If all events are later, the
         position before the first one: 0 in a whole log."""
         with self.store.reading() as connection:
-            stream_id = self._stream_id(connection)
-            low, high = (each.position for each in self._bounds(connection))
+            low, high = (each.position for each in self._reader.bounds(connection))
             while low < high:
                 middle = (low + high + 1) // 2
-                time = connection.execute(
-                    select(events.c.at_us).where(events.c.stream_id == stream_id, events.c.position == middle)
-                ).scalar()
+                time = self._reader.time_at(connection, middle)
                 if time is None:
                     raise CorruptLog("the event is missing", position=middle)
                 if time <= at:
@@ -405,7 +362,9 @@ class EventLog:
             self._check(connection, self.seen.head, Head(head.position, head.hash, head.at_us))
             if lost is not None:
                 last, outcomes = lost
-                if [each.hash for each in self._at_positions(connection, [last.position])] == [last.hash]:
+                if [each.hash for each in self._reader.at_positions(connection, [last.position])] == [
+                    last.hash
+                ]:
                     return outcomes
             if expected is not None and expected != head.position:
                 if catch_up is None:
@@ -444,9 +403,9 @@ class EventLog:
                 f"{error}; check whether the change was made before you try again"
             ) from error
 
-    def _check(self, connection: Connection, seen: Head, found: Head) -> None:
+    def _check(self, connection: "Connection", seen: Head, found: Head) -> None:
         if self._is_followed:
-            self.seen.check(connection, seen, found)
+            self.seen.check(seen, found, partial(self._reader.hash_at, connection))
 
     @contextmanager
     def _noting_removal(self) -> Iterator[None]:
@@ -456,7 +415,7 @@ class EventLog:
             raise self.seen.lose(str(error)) from error
 
     @contextmanager
-    def _read_with(self, connection: Connection) -> Iterator[None]:
+    def _read_with(self, connection: "Connection") -> Iterator[None]:
         """Let this thread read with `connection`. While it holds this one, a second one may not be free."""
         self._locked = threading.get_ident(), connection
         try:
@@ -464,7 +423,7 @@ class EventLog:
         finally:
             self._locked = None
 
-    def _reading(self) -> AbstractContextManager[Connection]:
+    def _reading(self) -> AbstractContextManager["Connection"]:
         """A transaction for reading."""
         locked = self._locked
         if locked is None or locked[0] != threading.get_ident():
@@ -476,7 +435,7 @@ class EventLog:
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
         """The rows for `batches` after `head`, and the result of each batch if they are written."""
         self._learn(head, batches, look)
-        pending = PendingAppends(self.stream, head, self._known, _StoredHistory(head.id, look))
+        pending = PendingAppends(self.stream, head, self._known, _StoredHistory(self._reader, head.id, look))
         return pending, [outcome_of(pending, batch) for batch in batches]
 
     def _learn(self, head: StreamRow, batches: Sequence[EventBatch], look: "Look") -> None:
@@ -497,67 +456,31 @@ class EventLog:
         self._known.update(pending.new_ids)
         self.seen.advance(Head(pending.head.position, pending.head.hash, pending.head.at_us))
 
-    def _stream_id(self, connection: Connection) -> int:
-        """The stream's id; 0, which is never used, if there is no such stream yet."""
-        if self._id is None:
-            self._id = connection.execute(select(streams.c.id).where(streams.c.name == self.stream)).scalar()
-        return self._id or 0
-
-    def _bounds(self, connection: Connection) -> tuple[Head, Head]:
-        """The event before the first one, and the newest."""
-        row = connection.execute(_BOUNDS, {"stream": self.stream}).one_or_none()
-        if row is None:
-            return EMPTY_HEAD, EMPTY_HEAD
-        return EMPTY_HEAD if row[3] is None else Head._make(row[3:]), Head._make(row[:3])
-
-    def _head_in(self, connection: Connection) -> Head:
-        row = connection.execute(_HEAD, {"stream": self.stream}).one_or_none()
-        if row is None:
-            return EMPTY_HEAD
-        self._id = row.id
-        return Head(row.position, row.hash, row.at_us)
-
-    def _page(self, connection: Connection, after: int, until: int) -> list[StoredEvent]:
+    def _page(self, connection: "Connection", after: int, until: int) -> list[StoredEvent]:
         """The next events after `after`, at most `PAGE`, none after `until`."""
-        if after >= until:
-            return []
-        stop = min(until, after + PAGE)
-        return _fetch(connection, _PAGE, stream_id=self._stream_id(connection), after=after, until=stop)
-
-    def _at_positions(self, connection: Connection, positions: Sequence[int]) -> list[StoredEvent]:
-        return _fetch(
-            connection, _AT_POSITIONS, stream_id=self._stream_id(connection), positions=list(positions)
-        )
+        return [] if after >= until else self._reader.between(connection, after, min(until, after + PAGE))
 
     def _subjects_by_position(self, names: Sequence[str], until: int) -> dict[int, list[str]]:
         about: dict[int, list[str]] = {}
         with self._reading() as connection:
-            stream_id = self._stream_id(connection)
-            ids = self.store.backend.object_ids(connection, stream_id, names)
+            ids = self.store.backend.object_ids(connection, self._reader.stream_id(connection), names)
             named = {object_id: name for name, object_id in ids.items()}
-            asked = {"stream_id": stream_id, "ids": list(named), "until": until}
-            for position, object_id in connection.execute(_OF_OBJECTS, asked):
+            for position, object_id in self._reader.positions_of(connection, named, until):
                 about.setdefault(position, []).append(named[object_id])
         return about
 
     def _pages(
-        self,
-        query: _Scattered,
-        what: dict[str, str],
-        after: int,
-        until: int | None,
-        limit: int | None,
-        newest_first: bool,
+        self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
-        """The events of `query`, page by page; `what` are its parameters except bounds and size."""
-        statement = query.backward if newest_first else query.forward
+        """The events with the `subject` or the `type` in `what`, or all events, page by page."""
         low, high = min(after, BEYOND), BEYOND if until is None else min(until, BEYOND)
         left = limit
         while left is None or left > 0:
             size = HISTORY_PAGE if left is None else min(HISTORY_PAGE, left)
             with self.store.reading() as connection:
-                bounds = {"stream_id": self._stream_id(connection), "after": low, "until": high, "size": size}
-                page = _fetch(connection, statement, **what, **bounds)
+                page = self._reader.matching(
+                    connection, what, after=low, until=high, size=size, newest_first=newest_first
+                )
             yield from page
             if len(page) < size:
                 return
@@ -573,52 +496,25 @@ def before_beginning(position: int, begins: int) -> Expired:
     return Expired(f"position {position} is not in the log, which begins after position {begins}")
 
 
-Look = Callable[[], AbstractContextManager[Connection]]
+Look = Callable[[], AbstractContextManager["Connection"]]
 """Opens a connection for look-ups."""
 
 
 class _StoredHistory:
     """The stored events and keys of the stream `stream_id`."""
 
-    def __init__(self, stream_id: int, look: Look) -> None:
+    def __init__(self, reader: "StreamReader", stream_id: int, look: Look) -> None:
+        self._reader = reader
         self._stream_id = stream_id
         self._look = look
 
     def key_use(self, key: str) -> KeyUse | None:
-        query = (
-            select(idempotency.c.first, idempotency.c.last, idempotency.c.digest, events.c.hash)
-            .join_from(
-                idempotency,
-                events,
-                and_(events.c.stream_id == idempotency.c.stream_id, events.c.position == idempotency.c.last),
-            )
-            .where(idempotency.c.stream_id == self._stream_id, idempotency.c.key == key)
-        )
         with self._look() as connection:
-            row = connection.execute(query).one_or_none()
-        return None if row is None else KeyUse._make(row)
+            return self._reader.key_use(connection, self._stream_id, key)
 
     def tail(self, after: int) -> Sequence[StoredEvent]:
         with self._look() as connection:
-            return _fetch(connection, _TAIL, stream_id=self._stream_id, after=after)
-
-
-def _fetch(
-    connection: Connection, query: Select[int, str, int, bytes, bytes], **parameters: object
-) -> list[StoredEvent]:
-    """The events of `query`.
-
-    The time to read a log depends on the work per row. So events are made from the driver's tuples, without
-    SQLAlchemy's rows.
-    """
-    result = connection.execute(query, parameters)
-    rows = result.cursor.fetchall()
-    result.close()
-    return unpacked(list(map(_as_event, rows)))
-
-
-_as_event: Callable[[Iterable[object]], StoredEvent] = partial(tuple.__new__, StoredEvent)
-"""`StoredEvent._make` without its check of the length, which takes a third of the time."""
+            return self._reader.tail(connection, self._stream_id, after)
 
 
 def outcome_of(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:

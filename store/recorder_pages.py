@@ -15,7 +15,6 @@ from ganger.domain.errors import Forbidden
 from ganger.store.engine import Store
 from ganger.store.errors import StaleEpoch, StoreWentBack
 from ganger.store.tables import recorder_pages as pages
-from ganger.store.tables import streams
 
 _OF_STREAM: Final = pages.c.stream_id == bindparam("stream")
 _NEWEST: Final = (
@@ -26,14 +25,6 @@ _NEWEST: Final = (
 )
 _BODIES: Final = select(pages.c.body).where(_OF_STREAM).order_by(pages.c.number)
 _ADD: Final = insert(pages)
-
-
-def recorded_until(store: Store, stream: str) -> int | None:
-    """When a recorder has last committed to `stream`, in microseconds; None if it has no recorder."""
-    stream_id = select(streams.c.id).where(streams.c.name == stream).scalar_subquery()
-    newest = select(pages.c.at_us).where(pages.c.stream_id == stream_id).order_by(pages.c.number.desc())
-    with store.reading() as connection:
-        return connection.execute(newest.limit(1)).scalar()
 
 
 class RecorderPages:

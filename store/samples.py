@@ -9,26 +9,14 @@ its `digest` is that of what it says and of the log's hash at its position.
 
 import hashlib
 from collections.abc import Iterable
-from typing import NamedTuple
 
 from sqlalchemy import and_, bindparam, delete, insert, select
 
 from ganger.store.engine import Store
+from ganger.store.rows import Sample
 from ganger.store.tables import events, samples, streams
 
 _ID = select(streams.c.id).where(streams.c.name == bindparam("stream"))
-
-
-class Sample(NamedTuple):
-    """`body` is what the caller knows of the cluster between the event at `position` and the next one.
-
-    `at` and `next_at` are the times of the two events, in microseconds.
-    """
-
-    position: int
-    at: int
-    next_at: int
-    body: bytes
 
 
 class Samples:

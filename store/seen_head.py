@@ -6,23 +6,11 @@ may have filled the lost positions again.
 """
 
 import logging
+from collections.abc import Callable
 from threading import Lock
-from typing import Final
-
-from sqlalchemy import Connection, and_, bindparam, case, select
 
 from ganger.store.chain import EMPTY_HEAD, Head
 from ganger.store.errors import StoreWentBack
-from ganger.store.tables import beginnings, events, streams
-
-_AT: Final = bindparam("position", type_=events.c.position.type)
-_HASH_AT: Final = (
-    select(case((beginnings.c.position == _AT, beginnings.c.chain_hash), else_=events.c.hash))
-    .select_from(streams)
-    .outerjoin(beginnings, beginnings.c.stream_id == streams.c.id)
-    .outerjoin(events, and_(events.c.stream_id == streams.c.id, events.c.position == _AT))
-    .where(streams.c.name == bindparam("stream"))
-)
 
 log = logging.getLogger("ganger.store")
 
@@ -37,19 +25,18 @@ class SeenHead:
         self._stream = stream
         self._lock = Lock()
 
-    def check(self, connection: Connection, seen: Head, found: Head) -> None:
+    def check(self, seen: Head, found: Head, hash_at: Callable[[int], bytes | None]) -> None:
         """Raise StoreWentBack unless the log that ends with `found` has `seen`.
 
         `seen` is `head` from before the transaction began: other threads may have seen later commits since.
-        There is a query only if another process has appended. A pruned event cannot be compared.
+        `hash_at` is called only if another process has appended. A pruned event cannot be compared.
         """
         self.raise_if_lost()
         if found.position < seen.position:
             raise self.lose(f"its log ends at position {found.position}, but had reached {seen.position}")
         there: bytes | None = found.hash
         if found.position > seen.position > 0:
-            asked = {"stream": self._stream, "position": seen.position}
-            there = connection.execute(_HASH_AT, asked).scalar()
+            there = hash_at(seen.position)
         if seen.position and there not in (None, seen.hash):
             raise self.lose(f"its log has another event at position {seen.position} than before")
         self.advance(found)

@@ -22,10 +22,6 @@ from sqlalchemy import (
 VERSION_TABLE: Final = "ganger_schema"
 """Alembic's table for the revision. It also shows that a database is ganger's."""
 
-ATTEMPT: Final = "GroupAttempted"
-PLACEMENT: Final = "PodPlaced"
-"""The event types with an index."""
-
 metadata = MetaData()
 
 _Name = Text().with_variant(Text(collation="C"), "postgresql")
@@ -64,7 +60,7 @@ events = Table(
     Column("line", LargeBinary, nullable=False),  # see store.retention.stored_lines
     Column("hash", LargeBinary, nullable=False),
 )
-# Their migrations limit them to the types `ATTEMPT` and `PLACEMENT`. `postgresql_where` here would import
+# Their migrations limit them to `ATTEMPT` and `PLACEMENT` of log.py. `postgresql_where` here would import
 # PostgreSQL's dialect, a tenth of the time that a command takes on SQLite.
 Index("ix_events_attempts", events.c.stream_id, events.c.position)
 Index("ix_events_placements", events.c.stream_id, events.c.position)

@@ -26,13 +26,9 @@ from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_sta
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.chain import Head
-from ganger.store.engine import Store
 from ganger.store.errors import StoreError, StoreWentBack
 from ganger.store.log import Alongside, EventLog, before_beginning
 from ganger.store.log import AppendOutcome as AppendOutcome
-from ganger.store.samples import Samples
-from ganger.store.snapshots import Snapshots
-from ganger.store.verify import verify as verify_chain
 from ganger.worker.clocks import Clock, SystemClock
 from ganger.worker.fair_lock import FairLock
 from ganger.worker.object_views import (
@@ -47,8 +43,11 @@ from ganger.worker.object_views import (
 )
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, counting
 
-if TYPE_CHECKING:  # slow to import, and not needed for reading
+if TYPE_CHECKING:  # slow to import, and not needed for reading a file
     from ganger.domain.scheduling.decision import Decision
+    from ganger.store.engine import Store
+    from ganger.store.samples import Samples
+    from ganger.store.snapshots import Snapshots
     from ganger.worker.batch import Batch, Request, RequestOutcome
 
 SNAPSHOT_EVERY = 1_000
@@ -97,11 +96,11 @@ class Cluster:
     def __init__(
         self,
         log: EventLog,
-        snapshots: Snapshots | None,
+        snapshots: "Snapshots | None",
         *,
         clock: Clock,
         new_uid: Callable[[], str] = random_uid,
-        samples: Samples | None = None,
+        samples: "Samples | None" = None,
     ) -> None:
         self.log = log
         self.clock = clock
@@ -126,7 +125,7 @@ class Cluster:
     @classmethod
     def open(
         cls,
-        store: Store,
+        store: "Store",
         name: str,
         *,
         clock: Clock,
@@ -137,6 +136,10 @@ class Cluster:
 
         With `verify`, the whole chain is checked first. Raises CorruptLog with the position.
         """
+        from ganger.store.samples import Samples
+        from ganger.store.snapshots import Snapshots
+        from ganger.store.verify import verify as verify_chain
+
         log = EventLog(store, name, is_followed=True)
         if verify:
             verify_chain(log)

@@ -8,7 +8,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import Event, Payload, subjects
@@ -16,10 +16,12 @@ from ganger.domain.log.upcasters import draft
 from ganger.domain.state.state import State
 from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
-from ganger.store.engine import Store
 from ganger.store.log import BEYOND, PAGE, Alongside, EventLog
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import OBSERVER, Cluster
+
+if TYPE_CHECKING:
+    from ganger.store.engine import Store
 
 
 class UnwrittenLog(EventLog):
@@ -28,9 +30,7 @@ class UnwrittenLog(EventLog):
     Its head and the events that are looked up have no hash. `read` and `get` give the written events.
     """
 
-    may_have_recorder = False
-
-    def __init__(self, opened: Callable[[], Store], stream: str) -> None:
+    def __init__(self, opened: Callable[[], "Store"], stream: str) -> None:
         self._opened = opened
         self._store: Store | None = None
         self.events: list[Event] = []
@@ -39,7 +39,7 @@ class UnwrittenLog(EventLog):
         self._begin(stream)
 
     @property
-    def store(self) -> Store:  # type: ignore[override]  # it is never assigned
+    def store(self) -> "Store":  # type: ignore[override]  # it is never assigned
         if self._store is None:
             self._store = self._opened()
             for at, together in groupby(self.events, key=lambda event: event.at):
@@ -54,6 +54,9 @@ class UnwrittenLog(EventLog):
 
     def is_fork(self) -> bool:
         return False
+
+    def recorded_until(self) -> int | None:
+        return None
 
     def before_first(self) -> Head:
         return EMPTY_HEAD
@@ -84,13 +87,7 @@ class UnwrittenLog(EventLog):
         return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
 
     def _pages(
-        self,
-        query: object,
-        what: dict[str, str],
-        after: int,
-        until: int | None,
-        limit: int | None,
-        newest_first: bool,
+        self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
         if "subject" in what:
             found = self._index().get(what["subject"], [])
@@ -117,7 +114,7 @@ class UnwrittenLog(EventLog):
 class ListedCluster(Cluster):
     """An observed cluster with an UnwrittenLog, and without snapshots. It is filled first, then asked."""
 
-    def __init__(self, opened: Callable[[], Store], name: str, *, clock: Clock) -> None:
+    def __init__(self, opened: Callable[[], "Store"], name: str, *, clock: Clock) -> None:
         log = UnwrittenLog(opened, name)
         self._events = log.events
         super().__init__(log, None, clock=clock)

@@ -6,7 +6,7 @@ between them is counted before the second event changes it.
 """
 
 from collections.abc import Iterable, Iterator
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
 
@@ -15,7 +15,10 @@ from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
 from ganger.store.errors import StoreError
-from ganger.store.samples import Sample, Samples
+from ganger.store.rows import Sample
+
+if TYPE_CHECKING:
+    from ganger.store.samples import Samples
 
 ROUND: Final = 300 * SECOND
 """The time between two round times. Charts whose points are further apart use multiples of it."""
@@ -65,7 +68,7 @@ def _round_time(at: int) -> int:
 class PastTotals:
     """The totals of the past of a log. Without `samples`, none are kept."""
 
-    def __init__(self, samples: Samples | None) -> None:
+    def __init__(self, samples: "Samples | None") -> None:
         self._samples = samples
         self._new: list[TotalsBetween] = []
         self._last = 0

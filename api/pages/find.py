@@ -17,8 +17,7 @@ from ganger.queries.lookup.named_like import similar_objects
 from ganger.queries.lookup.search import search
 from ganger.queries.times.moments import is_moment
 from ganger.queries.times.written_times import AGE
-from ganger.store.catalog import stream_summaries
-from ganger.store.log import stream_names
+from ganger.store.catalog import stream_names, stream_summaries
 from ganger.worker.cluster import Cluster
 
 RESULTS: Final = 50

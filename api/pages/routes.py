@@ -51,7 +51,7 @@ from ganger.queries.story.story import story_of
 from ganger.queries.why.answer.explanation import LEVELS, Explanation
 from ganger.queries.why.kept_help import HelpQuestion, served_budget
 from ganger.queries.why.question import why, why_job
-from ganger.store.log import stream_names
+from ganger.store.catalog import stream_names
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 200

@@ -22,8 +22,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
 from ganger.live.advising.logged_advice import ADVISED, newest_decisions
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)

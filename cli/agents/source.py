@@ -12,7 +12,6 @@ from ganger.cli.source.kept_open import KeptSource
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.live.advising.unread_objects import is_list
-from ganger.store.recorder_pages import recorded_until
 from ganger.worker.clocks import wall_us
 
 
@@ -51,7 +50,7 @@ class ServedSource(KeptSource):
             return None
         log, at = questions.cluster.log, questions.cluster.clock.now()
         if self.is_store:
-            at = recorded_until(log.store, log.stream) or at
+            at = log.recorded_until() or at
         if self.is_running:  # its clock need not agree with ours
             return SourceAge(as_of=rfc3339(at), age_seconds=int(self.age_s))
         return SourceAge(as_of=rfc3339(at), age_seconds=max(wall_us() - at, 0) // SECOND)

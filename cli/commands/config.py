@@ -80,7 +80,7 @@ def _in_force(settings: Settings, *, at: str | None, server: str | None) -> dict
         from ganger.cli.source.client import Client
 
         return Client(server, settings.cluster).config(at=at)
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
 
     with open_for_reading(settings) as cluster:
         moment = moment_of(cluster, at)

@@ -118,8 +118,8 @@ def current(settings: Settings) -> int:
 def upgrade(settings: Settings) -> None:
     """Upgrade the schema of the store, or create it. Snapshots and the cache of reports are renewed."""
     from ganger.cli.open_cluster import save_snapshots
+    from ganger.store.catalog import stream_names
     from ganger.store.engine import open_store, upgrade_store
-    from ganger.store.log import stream_names
 
     before, now = upgrade_store(settings.store)
     print(f"{now} (up to date already)" if before == now else f"{before or 'none'} -> {now}")

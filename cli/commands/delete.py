@@ -104,7 +104,7 @@ def _delete(
     ignore_not_found: bool,
     dry_run: bool,
 ) -> list[RequestResult]:
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
 
     with open_for_reading(settings, writable=not dry_run) as cluster:
         if ignore_not_found:

@@ -86,7 +86,7 @@ def _difference(settings: Settings, since: str, until: str | None, *, server: st
         from ganger.cli.source.client import Client
 
         return Client(server, settings.cluster).diff(since, until)
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
     from ganger.queries.past.diff import compare
 
     with open_for_reading(settings) as cluster:

@@ -102,7 +102,7 @@ def export(
         elif since is None and until is None and codebook is None:
             written = _export_all(settings, file)
         else:
-            from ganger.cli.open_cluster import open_for_reading
+            from ganger.cli.source.choose import open_for_reading
 
             with open_for_reading(settings) as cluster:
                 written = _export_window(cluster, file, *_window(cluster, since, until), codebook)
@@ -284,7 +284,8 @@ def _export_of_server(
     """
     from tempfile import TemporaryDirectory
 
-    from ganger.cli.open_cluster import open_for_reading, opened
+    from ganger.cli.open_cluster import opened
+    from ganger.cli.source.choose import open_for_reading
     from ganger.cli.source.client import Client
     from ganger.cli.source.remote_export import download, lines_from, positions_of
     from ganger.store.files.importing import import_log

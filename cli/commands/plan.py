@@ -274,7 +274,7 @@ def _load(
     with_nodes: "Callable[[Load], Load]",
 ) -> "tuple[Load, SchedulerConfigured | None]":
     """The load; for that of a store also the configuration by which it was scheduled."""
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
     from ganger.replay.planning.file_load import load_of_file
     from ganger.replay.planning.recorded_load import config_of_store, load_of_store
     from ganger.store.errors import StoreMissing

@@ -81,7 +81,7 @@ def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool)
         from ganger.cli.source.client import Client
 
         return Client(server, settings.cluster).queue(at=at, wide=wide)
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
     from ganger.queries.waiting.queue import queue_of
 
     with open_for_reading(settings) as cluster:

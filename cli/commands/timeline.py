@@ -103,7 +103,7 @@ def _timeline(
             about = f"{target.kind.name}/{target.key}"
         return Client(server, settings.cluster).timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.named_objects import find_object
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
     from ganger.queries.past.gpus_in_time import with_gpus
     from ganger.queries.past.timeline import timeline
 

@@ -1,7 +1,7 @@
-"""Choosing where commands read objects and ask questions: the store, or a server."""
+"""Choosing what commands read and ask: the store, a saved or running cluster, or a server."""
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
 from ganger.cli.moments import moment_of
@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from ganger.cli.source.local_questions import LocalQuestions
     from ganger.cli.source.remote import RemoteObjects
     from ganger.cli.source.remote_questions import RemoteQuestions
+    from ganger.worker.cluster import Cluster
 
 Objects: TypeAlias = "LocalObjects | RemoteObjects"
 Questions: TypeAlias = "LocalQuestions | RemoteQuestions"
@@ -28,7 +29,6 @@ def open_objects(settings: Settings, *, server: str | None, at: str | None = Non
 
         yield RemoteObjects(server, settings.cluster, at)
         return
-    from ganger.cli.open_cluster import open_for_reading
     from ganger.cli.source.local import LocalObjects
 
     with open_for_reading(settings) as cluster:
@@ -43,8 +43,21 @@ def open_questions(settings: Settings, server: str | None, *, writable: bool = F
 
         yield RemoteQuestions(server, settings.cluster)
         return
-    from ganger.cli.open_cluster import open_for_reading
     from ganger.cli.source.local_questions import LocalQuestions
 
     with open_for_reading(settings, writable=writable) as cluster:
         yield LocalQuestions(cluster)
+
+
+def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractContextManager["Cluster"]:
+    """The cluster of `-f` or `--context`, else that of the store, which is not changed unless `writable`.
+
+    Raises StoreMissing, and CannotDo if it has no events.
+    """
+    if settings.observed is not None:
+        from ganger.cli.observing import open_observed
+
+        return open_observed(settings.observed)
+    from ganger.cli.open_cluster import open_stored
+
+    return open_stored(settings, writable=writable)

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from ganger.domain.log.events import ALL_ADVICE, Advised
 from ganger.domain.log.upcasters import CURRENT
 from ganger.store.chain import StoredEvent
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
 
 ADVISED = Advised.__name__

@@ -13,7 +13,6 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import NotWatched
 from ganger.live.recording.logged_gaps import LoggedGap, gaps_by_kind
 from ganger.store.log import EventLog
-from ganger.store.recorder_pages import recorded_until
 
 OVERDUE_US: Final = 30 * SECOND
 """A recorder that has not committed for so long has missed three heartbeats."""
@@ -45,7 +44,7 @@ def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:
     """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(gap_sentence, gaps))
-    last = recorded_until(log.store, log.stream) if log.may_have_recorder else None
+    last = log.recorded_until()
     if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
         return sentences
     return (f"nothing has been recorded since {rfc3339(last)}: check that `ganger record` runs", *sentences)

@@ -40,8 +40,7 @@ from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.live.advising.logged_advice import ADVISED, advice_in
 from ganger.queries.past.gaps import gaps_between
 from ganger.store.chain import StoredEvent
-from ganger.store.log import EventLog
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
 
 _CATCHING_UP_US = 2 * SECOND

@@ -23,8 +23,7 @@ from ganger.queries.past.history import attempt_of, ends_pod, events_of
 from ganger.queries.times.moments import Moment
 from ganger.queries.waiting.wait import WaitInState, deleted_since, holder_of, merged, wait_in
 from ganger.store.chain import StoredEvent
-from ganger.store.log import BEYOND
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT, BEYOND
 from ganger.worker.cluster import Cluster, manifest_in
 from ganger.worker.object_views import record_of
 

@@ -27,7 +27,7 @@ from ganger.live.advising.unread_objects import lacks_other_namespaces, was_read
 from ganger.queries.lookup.find import found_in, namespaces_with
 from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
 from ganger.store.chain import StoredEvent
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
 

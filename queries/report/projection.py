@@ -25,7 +25,6 @@ from ganger.queries.report.tracker import FORMAT, JobTracker
 from ganger.queries.times.time_window import until_now
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
-from ganger.store.recorder_pages import recorded_until
 from ganger.store.report_cache import Kept, ReportCache
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.listed_cluster import ListedCluster
@@ -59,7 +58,7 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
     notes = []
     if observed is not None and not is_in_memory:
         # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
-        heartbeat = recorded_until(log.store, log.stream)
+        heartbeat = log.recorded_until()
         if heartbeat is None or heartbeat + OVERDUE_US <= end:
             end = max(log.head().at, heartbeat or 0)
             if heartbeat is not None and (until is None or until > end):

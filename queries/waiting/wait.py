@@ -27,8 +27,7 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.owners import owner_of
 from ganger.queries.past.history import attempt_of, newest_of
-from ganger.store.log import EventLog
-from ganger.store.tables import ATTEMPT, PLACEMENT
+from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster, manifest_in
 
 MOST_LISTED: Final = 100

@@ -23,8 +23,7 @@ from ganger.live.recording.logged_gaps import gaps_by_kind
 from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_of, newest_of
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import Head
-from ganger.store.log import PAGE, EventLog, before_beginning
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT, PAGE, EventLog, before_beginning
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 

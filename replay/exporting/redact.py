@@ -34,8 +34,7 @@ from ganger.store.beginnings import Beginning, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
 from ganger.store.files.archive import event_row, header_line, start_rows
 from ganger.store.fork_origins import read_origin
-from ganger.store.log import EventLog
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.verify import check_beginning
 from ganger.worker.cluster import IMPORT, USER
 from ganger.worker.cluster import SCHEDULER as SCHEDULER_ACTOR

@@ -17,8 +17,7 @@ from ganger.store.chain import Head
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
 from ganger.store.fork_origins import Origin
-from ganger.store.log import EventLog
-from ganger.store.tables import ATTEMPT
+from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Limits, Worker, earliest

@@ -4,57 +4,11 @@ from collections.abc import Sequence
 from typing import Protocol
 
 import msgspec
-from msgspec.structs import replace
 from sqlalchemy import Connection, Engine
 
-from ganger.domain.log.hash_chain import GENESIS
 from ganger.store.change_feed import ChangeConnection
 from ganger.store.errors import StoreError
-
-
-class StreamRow(msgspec.Struct, frozen=True):
-    """The head of a stream as an append needs it: one row, read under its lock.
-
-    `objects` counts the objects that events of the stream have been about. Their ids run from 1 to it.
-    `forgotten` of them were pruned: such an object gets a new id if an event names it again.
-    """
-
-    id: int
-    position: int = 0
-    hash: bytes = GENESIS
-    at_us: int = 0
-    objects: int = 0
-    lease_epoch: int = 0
-    forgotten: int = 0
-
-    def moved(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
-        """The row after events up to `position`."""
-        return replace(self, position=position, hash=chain_hash, at_us=at_us, objects=objects)
-
-
-EventRow = tuple[int, int, str, int, bytes, bytes]
-"""stream_id, position, type, at_us, line, hash."""
-
-ObjectRow = tuple[int, str, int]
-"""stream_id, subject, id."""
-
-SubjectRow = tuple[int, int, int]
-"""stream_id, object_id, position."""
-
-KeyRow = tuple[int, str, int, int, bytes]
-"""stream_id, idempotency key, first, last, digest."""
-
-
-class Rows(msgspec.Struct, frozen=True):
-    """What one transaction adds to `stream`: `before` and `after` are its head."""
-
-    stream: str
-    before: StreamRow
-    after: StreamRow
-    events: Sequence[EventRow]
-    objects: Sequence[ObjectRow]
-    subjects: Sequence[SubjectRow]
-    keys: Sequence[KeyRow]
+from ganger.store.rows import Rows, StreamRow
 
 
 class DiskUse(msgspec.Struct, frozen=True):

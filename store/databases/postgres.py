@@ -11,9 +11,10 @@ from sqlalchemy.pool import ConnectionPoolEntry
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import readable
-from ganger.store.databases.backend import DiskUse, Rows, StreamRow
+from ganger.store.databases.backend import DiskUse
 from ganger.store.databases.listen import CHANNEL, Listener, notice
 from ganger.store.retention.stored_lines import packed
+from ganger.store.rows import Rows, StreamRow
 from ganger.store.tables import metadata
 
 COPY_FROM = 256

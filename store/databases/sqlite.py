@@ -12,11 +12,12 @@ from sqlalchemy import URL, Connection, Engine, create_engine, event
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
-from ganger.store.databases.backend import DiskUse, Rows, StreamRow
+from ganger.store.databases.backend import DiskUse
 from ganger.store.databases.file_identity import FileIdentity
 from ganger.store.databases.poll import FilePoll
 from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import packed
+from ganger.store.rows import Rows, StreamRow
 
 PAGE_SIZE = 8192
 """Bytes. With 4096, lines of more than a kilobyte cost twice the writes; larger gains nothing."""

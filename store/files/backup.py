@@ -19,6 +19,7 @@ from sqlalchemy import Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical
+from ganger.store.catalog import stream_names
 from ganger.store.chain import Head
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
@@ -27,7 +28,7 @@ from ganger.store.files.archive import Archive, Claim, export_log, parse_header,
 from ganger.store.files.compression import decompressed, read_lines
 from ganger.store.files.importing import CHUNK, write_archive
 from ganger.store.fork_origins import Origin, read_origin
-from ganger.store.log import EventLog, stream_names
+from ganger.store.log import EventLog
 from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import check_beginning
 

@@ -13,7 +13,8 @@ from sqlalchemy import Column, Connection, bindparam, delete, exists, func, sele
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import GENESIS, chain
-from ganger.store.beginnings import Start, checksum_of, read_checksums, write_start
+from ganger.store.beginning_rows import read_checksums, write_start
+from ganger.store.beginnings import Start, checksum_of
 from ganger.store.brief_lock import briefly_locked
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog

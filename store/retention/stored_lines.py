@@ -16,7 +16,7 @@ import zstandard
 
 from ganger.domain.errors import CorruptLog
 from ganger.store.chain import StoredEvent
-from ganger.store.databases.backend import EventRow
+from ganger.store.rows import EventRow
 
 DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
 

@@ -43,6 +43,6 @@ def test_a_question_about_a_dump_opens_no_store(ganger, folder, monkeypatch, que
         each["metadata"]["ownerReferences"] = [OWNER]
     items = [node("n", gpu=8), made, group("gang", 2), *pods]
     (folder / "dump.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    monkeypatch.setattr("ganger.cli.observing.open_store", lambda *_, **__: pytest.fail("a store was opened"))
+    monkeypatch.setattr("ganger.store.engine.open_store", lambda *_, **__: pytest.fail("a store was opened"))
     result = ganger(*question.split(), "--from", "dump.json")
     assert result.code == code, result.err

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.log.envelope import Draft
+from ganger.store.catalog import stream_names
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.errors import BadBackup, StaleEpoch, StoreNotEmpty
@@ -22,7 +23,7 @@ from ganger.store.files.backup import TAKEOVERS, Saved, check_backup, restore_ba
 from ganger.store.files.importing import import_log
 from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.leases import acquire
-from ganger.store.log import EventLog, stream_names
+from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from support.commands.forking import Forked, python
 from support.stores.drafts import any_drafts, draft, drafts

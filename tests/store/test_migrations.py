@@ -14,9 +14,9 @@ from sqlalchemy import create_engine, inspect
 
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.location import parse_location
-from ganger.store.log import EventLog
+from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.store.schema_revision import REVISION
-from ganger.store.tables import ATTEMPT, PLACEMENT, VERSION_TABLE, metadata
+from ganger.store.tables import VERSION_TABLE, metadata
 from support.commands.forking import python
 from support.stores.drafts import draft
 

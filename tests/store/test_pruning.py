@@ -21,7 +21,8 @@ from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import PAGE, EventLog
 from ganger.store.retention import pruning
 from ganger.store.retention.pruning import cut, sweep
-from ganger.store.samples import Sample, Samples
+from ganger.store.rows import Sample
+from ganger.store.samples import Samples
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify, verify_up_to
 from support.stores.drafts import SUBJECTS, any_draft, draft, drafts

@@ -10,9 +10,10 @@ from sqlalchemy import event as sa_event
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import tables
+from ganger.store.catalog import stream_names
 from ganger.store.chain import EMPTY_HEAD
 from ganger.store.engine import Store
-from ganger.store.log import HISTORY_PAGE, PAGE, EventLog, stream_names
+from ganger.store.log import ATTEMPT, HISTORY_PAGE, PAGE, PLACEMENT, EventLog
 from support.stores.drafts import draft, drafts
 
 NewLog = Callable[[], EventLog]
@@ -159,9 +160,9 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
     [
         pytest.param(lambda log: log.history("Pod/default/p7"), "subjects", id="history"),
         pytest.param(
-            lambda log: log.of_type(tables.ATTEMPT, newest_first=True), "ix_events_attempts", id="attempts"
+            lambda log: log.of_type(ATTEMPT, newest_first=True), "ix_events_attempts", id="attempts"
         ),
-        pytest.param(lambda log: log.of_type(tables.PLACEMENT), "ix_events_placements", id="placements"),
+        pytest.param(lambda log: log.of_type(PLACEMENT), "ix_events_placements", id="placements"),
         pytest.param(lambda log: log.read(3), "events", id="read"),
     ],
 )
@@ -169,7 +170,7 @@ def test_an_index_serves_it(
     sqlite_store: Store, look: Callable[[EventLog], object], index: str, warm: bool
 ) -> None:
     log = EventLog(sqlite_store, "default")
-    log.append([*drafts(20), draft("p7", kind=tables.ATTEMPT), draft(kind=tables.PLACEMENT)], at=1)
+    log.append([*drafts(20), draft("p7", kind=ATTEMPT), draft(kind=PLACEMENT)], at=1)
     if warm:
         list(look(log))  # type: ignore[call-overload]
     statements: list[tuple[str, object]] = []

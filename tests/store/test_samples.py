@@ -6,7 +6,8 @@ import pytest
 from sqlalchemy import select, update
 
 from ganger.store.log import EventLog
-from ganger.store.samples import Sample, Samples
+from ganger.store.rows import Sample
+from ganger.store.samples import Samples
 from ganger.store.tables import samples, streams
 from support.stores.drafts import drafts
 

@@ -49,7 +49,7 @@ def command(
     The exit code is 0 if there is none, and 1 if there are some.
     """
     from ganger.cli.named_objects import find_object
-    from ganger.cli.open_cluster import open_for_reading
+    from ganger.cli.source.choose import open_for_reading
     from ganger.queries.disagreements.listing import disagreements
 
     with open_for_reading(settings) as cluster:

@@ -5,7 +5,6 @@ from typing import TYPE_CHECKING
 from ganger.live.jobs.readers.batch import CronJobReader
 from ganger.queries.past.gaps import gaps_between
 from ganger.queries.why.case.case import Case
-from ganger.store.recorder_pages import recorded_until
 
 if TYPE_CHECKING:
     from ganger.live.jobs.cron_schedules import CronRuns
@@ -38,7 +37,7 @@ def may_miss_runs(case: Case) -> bool:
 def _known_until(case: Case) -> int:
     """The last moment at which the log would have had a new run."""
     log, resource = case.cluster.log, CronJobReader.declared.kind.resource
-    recorded = recorded_until(log.store, log.stream) if log.may_have_recorder else None
+    recorded = log.recorded_until()
     gaps = (each.gap for each in gaps_between(log, case.now, case.now))
     unwatched = (gap.since for gap in gaps if resource in gap.kinds)
     return min(case.now, max(recorded or 0, case.state.at), *unwatched)

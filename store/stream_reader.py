@@ -1,0 +1,210 @@
+"""The SELECT statements of an event log. `log.py` has its transactions, pages and checks."""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
+
+from ganger.store.beginning_rows import read_checksums, read_start
+from ganger.store.beginnings import Start
+from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
+from ganger.store.fork_origins import read_origin
+from ganger.store.retention.stored_lines import unpacked
+from ganger.store.rows import KeyUse
+from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects
+
+# Frequent statements are built once, so SQLAlchemy computes their cache keys once.
+_EVENTS = select(events.c.position, events.c.type, events.c.at_us, events.c.line, events.c.hash).where(
+    events.c.stream_id == bindparam("stream_id")
+)
+_IN_ORDER = _EVENTS.order_by(events.c.position)
+_TAIL = _IN_ORDER.where(events.c.position > bindparam("after"))
+_PAGE = _TAIL.where(events.c.position <= bindparam("until"))
+_AT_POSITIONS = _IN_ORDER.where(events.c.position.in_(bindparam("positions", expanding=True)))
+
+
+class _Scattered(NamedTuple):
+    """A page of events that are not next to each other in the log, oldest or newest first."""
+
+    forward: Select[int, str, int, bytes, bytes]
+    backward: Select[int, str, int, bytes, bytes]
+
+
+def _scattered(query: Select[int, str, int, bytes, bytes], position: ColumnElement[int]) -> _Scattered:
+    """The pages of `query`, for which an index has the order of `position`."""
+    page = query.where(position > bindparam("after"), position <= bindparam("until")).limit(bindparam("size"))
+    return _Scattered(page.order_by(position), page.order_by(position.desc()))
+
+
+_OF_SUBJECT: Final = _scattered(
+    _EVENTS.join_from(
+        objects,
+        subjects,
+        and_(subjects.c.stream_id == objects.c.stream_id, subjects.c.object_id == objects.c.id),
+    )
+    .join(
+        events,
+        and_(events.c.stream_id == subjects.c.stream_id, events.c.position == subjects.c.position),
+    )
+    .where(objects.c.subject == bindparam("subject")),
+    subjects.c.position,
+)
+# The type must be in the statement, or the database does not use the partial index.
+_OF_TYPE: Final = _scattered(
+    _EVENTS.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
+)
+_ANY: Final = _scattered(_EVENTS, events.c.position)
+_OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
+    subjects.c.stream_id == bindparam("stream_id"),
+    subjects.c.object_id.in_(bindparam("ids", expanding=True)),
+    subjects.c.position <= bindparam("until"),
+)
+_BOUNDS = (
+    select(streams.c.position, streams.c.hash, streams.c.at_us)
+    .add_columns(beginnings.c.position, beginnings.c.chain_hash, beginnings.c.at_us)
+    .outerjoin_from(streams, beginnings, beginnings.c.stream_id == streams.c.id)
+    .where(streams.c.name == bindparam("stream"))
+)
+_HEAD = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
+    streams.c.name == bindparam("stream")
+)
+_AT: Final = bindparam("position", type_=events.c.position.type)
+_HASH_AT: Final = (
+    select(case((beginnings.c.position == _AT, beginnings.c.chain_hash), else_=events.c.hash))
+    .select_from(streams)
+    .outerjoin(beginnings, beginnings.c.stream_id == streams.c.id)
+    .outerjoin(events, and_(events.c.stream_id == streams.c.id, events.c.position == _AT))
+    .where(streams.c.name == bindparam("stream"))
+)
+
+
+class StreamReader:
+    """Reads the rows of `stream`, in transactions of the caller. Safe to share between threads."""
+
+    def __init__(self, stream: str) -> None:
+        self._stream = stream
+        self._id: int | None = None
+
+    def stream_id(self, connection: Connection) -> int:
+        """The stream's id; 0, which is never used, if there is no such stream yet."""
+        if self._id is None:
+            self._id = connection.scalar(select(streams.c.id).where(streams.c.name == self._stream))
+        return self._id or 0
+
+    def head(self, connection: Connection) -> Head:
+        row = connection.execute(_HEAD, {"stream": self._stream}).one_or_none()
+        if row is None:
+            return EMPTY_HEAD
+        self._id = row.id
+        return Head(row.position, row.hash, row.at_us)
+
+    def bounds(self, connection: Connection) -> tuple[Head, Head]:
+        """The event before the first one, and the newest."""
+        row = connection.execute(_BOUNDS, {"stream": self._stream}).one_or_none()
+        if row is None:
+            return EMPTY_HEAD, EMPTY_HEAD
+        return EMPTY_HEAD if row[3] is None else Head._make(row[3:]), Head._make(row[:3])
+
+    def hash_at(self, connection: Connection, position: int) -> bytes | None:
+        """None if the event is not there, and is not the last one before the beginning."""
+        return connection.execute(_HASH_AT, {"stream": self._stream, "position": position}).scalar()
+
+    def time_at(self, connection: Connection, position: int) -> int | None:
+        """In microseconds; None if the event is not there."""
+        own = events.c.stream_id == self.stream_id(connection)
+        return connection.scalar(select(events.c.at_us).where(own, events.c.position == position))
+
+    def between(self, connection: Connection, after: int, until: int) -> list[StoredEvent]:
+        return _fetch(connection, _PAGE, stream_id=self.stream_id(connection), after=after, until=until)
+
+    def tail(self, connection: Connection, stream_id: int, after: int) -> list[StoredEvent]:
+        """For an append, which has the id in the head that it continues."""
+        return _fetch(connection, _TAIL, stream_id=stream_id, after=after)
+
+    def at_positions(self, connection: Connection, positions: Sequence[int]) -> list[StoredEvent]:
+        stream_id = self.stream_id(connection)
+        return _fetch(connection, _AT_POSITIONS, stream_id=stream_id, positions=list(positions))
+
+    def matching(
+        self,
+        connection: Connection,
+        what: Mapping[str, str],
+        *,
+        after: int,
+        until: int,
+        size: int,
+        newest_first: bool,
+    ) -> list[StoredEvent]:
+        """At most `size` events with the `subject` or the `type` in `what`; any events if it is empty."""
+        query = _OF_SUBJECT if "subject" in what else _OF_TYPE if "type" in what else _ANY
+        bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
+        return _fetch(connection, query.backward if newest_first else query.forward, **what, **bounds)
+
+    def positions_of(self, connection: Connection, ids: Iterable[int], until: int) -> list[tuple[int, int]]:
+        """Position and object id for each event up to `until` about one of the objects with `ids`."""
+        asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "until": until}
+        return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
+
+    def keys_with(
+        self, connection: Connection, kind: str, part: str, *, limit: int, newest_first: bool
+    ) -> list[str]:
+        """The first of `EventLog.keys_with`. It reads all objects of `kind`."""
+        key = func.substr(objects.c.subject, len(kind) + 2)
+        query = (
+            select(key)
+            .join_from(streams, objects, objects.c.stream_id == streams.c.id)
+            .where(streams.c.name == self._stream, key.contains(part, autoescape=True))
+            .where(objects.c.subject > f"{kind}/", objects.c.subject < f"{kind}0")  # `0` follows `/`
+            .order_by(objects.c.id.desc() if newest_first else func.length(key), key)
+        )
+        return list(connection.scalars(query.limit(limit)))
+
+    def key_use(self, connection: Connection, stream_id: int, key: str) -> KeyUse | None:
+        """The batch that was appended with the idempotency `key`, None if there is none."""
+        query = (
+            select(idempotency.c.first, idempotency.c.last, idempotency.c.digest, events.c.hash)
+            .join_from(
+                idempotency,
+                events,
+                and_(events.c.stream_id == idempotency.c.stream_id, events.c.position == idempotency.c.last),
+            )
+            .where(idempotency.c.stream_id == stream_id, idempotency.c.key == key)
+        )
+        row = connection.execute(query).one_or_none()
+        return None if row is None else KeyUse._make(row)
+
+    def is_fork(self, connection: Connection) -> bool:
+        return read_origin(connection, self._stream) is not None
+
+    def start(self, connection: Connection) -> Start | None:
+        found = read_start(connection, self._stream)
+        return None if found is None else found[0]
+
+    def checksums(self, connection: Connection) -> dict[int, int] | None:
+        """As `read_checksums`."""
+        return read_checksums(connection, self._stream)
+
+    def recorded_until(self, connection: Connection) -> int | None:
+        """The time of the newest page of a recorder."""
+        stream_id = select(streams.c.id).where(streams.c.name == self._stream).scalar_subquery()
+        times = select(recorder_pages.c.at_us).where(recorder_pages.c.stream_id == stream_id)
+        return connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))
+
+
+def _fetch(
+    connection: Connection, query: Select[int, str, int, bytes, bytes], **parameters: object
+) -> list[StoredEvent]:
+    """The events of `query`.
+
+    The time to read a log depends on the work per row. So events are made from the driver's tuples, without
+    SQLAlchemy's rows.
+    """
+    result = connection.execute(query, parameters)
+    rows = result.cursor.fetchall()
+    result.close()
+    return unpacked(list(map(_as_event, rows)))
+
+
+_as_event: Callable[[Iterable[object]], StoredEvent] = partial(tuple.__new__, StoredEvent)
+"""`StoredEvent._make` without its check of the length, which takes a third of the time."""
