@@ -1,6 +1,11 @@
 """A Pod of a job: when it got its node, ran and ended, and which GPUs it had meanwhile.
 
-All times follow one rule, that of `Seen.when`.
+All times follow one rule, that of `Seen.when`. Where no recorder saw them, they come from the objects:
+
+- A Pod has its node from its condition `PodScheduled` until its last `finishedAt`, and runs from `startTime`.
+- Without a `finishedAt`, it ends with its Job, or when its successor was created.
+- A Pod on a deleted node counts until Kubernetes removes it.
+- A service that is older than the source waits from the creation of its oldest Pod.
 """
 
 from collections.abc import Iterator, Mapping

@@ -6,7 +6,11 @@ cannot be repeated as they are. Each Pod follows its PodLife instead:
 - If it finished, it runs as long as it did, from its start in the fork. It is not removed before.
 - If it was deleted before it finished, it is deleted at the same time.
 - If it was preempted, it is spared unless the fork preempts it, too. A spared Pod stands in for the
-  replacement that its controller made, and ends as that did.
+  replacement that its controller made, and ends as that did, but not before the replacement's creation.
+  Without a replacement, it ends when its group is deleted, in the same way as the last other member. If the
+  fork does preempt it, the shutdown takes the recorded time, and the replacement is created.
+
+A deleted group stays until its Pods have ended. If its last member was deleted unfinished, so are its Pods.
 """
 
 import heapq

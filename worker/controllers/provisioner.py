@@ -1,7 +1,9 @@
 """The simulated provisioners: each makes a volume at once for a claim of its StorageClass.
 
 Every provisioner answers, so that the classes of a real cluster work as they are. To simulate one that does
-not answer, give it a name that begins with `broken.`.
+not answer, give it a name that begins with `broken.`. `kubernetes.io/no-provisioner` makes no volumes.
+
+A volume is in the zone of the chosen node, or with an `Immediate` class in the first allowed zone.
 """
 
 from collections.abc import Iterable
