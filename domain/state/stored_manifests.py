@@ -6,6 +6,7 @@ equal bytes for their spec, which are parsed once.
 
 import re
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from sys import intern
 from typing import Any
 
@@ -277,19 +278,24 @@ class _OwnerReference(msgspec.Struct, gc=False, rename="camel"):
     uid: str = ""
 
 
-def _owners_in(metadata: Metadata, mark: bytes) -> list[_OwnerReference]:
-    """None are read unless they contain `mark`, which is far faster."""
-    references = bytes(metadata.owner_references)
+_decode_owners = msgspec.json.Decoder(tuple[_OwnerReference, ...]).decode
+
+
+@lru_cache(maxsize=1024)
+def _owners_in(references: bytes, mark: bytes) -> tuple[_OwnerReference, ...]:
+    """None are read unless they contain `mark`. All Pods of an owner have equal `references`."""
     try:
-        return msgspec.json.decode(references, type=list[_OwnerReference]) if mark in references else []
+        return _decode_owners(references) if mark in references else ()
     except msgspec.ValidationError:
-        return []  # releases have stored these without reading them
+        return ()  # releases have stored these without reading them
 
 
 def owning_pod_in(metadata: Metadata) -> str | None:
     """`Pod.owner`."""
-    owners = _owners_in(metadata, b'"Pod"')
-    return next((each.uid for each in owners if (each.api_version, each.kind) == ("v1", "Pod")), None)
+    for each in _owners_in(bytes(metadata.owner_references), b'"Pod"'):
+        if each.kind == "Pod" and each.api_version == "v1":
+            return each.uid
+    return None
 
 
 def service_in(metadata: Metadata) -> str | None:
@@ -297,7 +303,7 @@ def service_in(metadata: Metadata) -> str | None:
 
     The Pods that `why` and `whatif` plan are owned by the Deployment itself.
     """
-    owners = _owners_in(metadata, b'"apps/v1"')
+    owners = _owners_in(bytes(metadata.owner_references), b'"apps/v1"')
     owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
     if owner is None or owner.kind not in ("Deployment", "ReplicaSet", "StatefulSet"):
         return None

@@ -257,7 +257,8 @@ class Observer:
         if wait is not None and known is not None:  # before the manifest that removes its gates
             yield self._wait_changed(key, wait)
         if now != known:
-            yield from _pod_changes(key, known, now, body, wait, new_times(pod, seen.object, known))
+            times = new_times(pod, seen.object, known, has_conditions=seen.pod is None)
+            yield from _pod_changes(key, known, now, body, wait, times)
             self._known[POD.name, key] = now
         yield from self._gangs.put_pod(key, pod, group)
         if verdicts:

@@ -37,15 +37,19 @@ class _Pod(Kept):
 _decode = msgspec.json.Decoder(_Pod).decode
 
 
-def new_times(pod: KeptPod, source: Source, known: Known | None) -> PodTimes | None:
-    """The times that the log lacks of `source`, which is `pod`. Most changes are not decoded for this."""
+def new_times(pod: KeptPod, source: Source, known: Known | None, *, has_conditions: bool) -> PodTimes | None:
+    """The times that the log lacks of `source`, which is `pod`. Most changes are not decoded for this.
+
+    `has_conditions` is false if the reader of `pod` may have left them out.
+    """
     status = pod.status
     has_ended = status.phase in TERMINAL_PHASES and (known is None or known.phase != status.phase)
     is_late = known is None or (known.node is None and status.start_time is not None)
     if not (pod.spec.node_name and (has_ended or is_late)):
         return None
     try:
-        whole = _decode(as_json(source)).status if has_ended or status.conditions is None else None
+        lacks_conditions = status.conditions is None and not has_conditions
+        whole = _decode(as_json(source)).status if has_ended or lacks_conditions else None
         finished = _finished(whole) if has_ended and whole else None
         scheduled = _scheduled((whole or status).conditions or (), status.start_time) if is_late else None
     except (ValueError, msgspec.DecodeError):

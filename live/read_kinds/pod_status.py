@@ -60,9 +60,14 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     if not pod.spec.node_name or phase == "Succeeded":
         return None
     text = bytes(as_json(source))
-    if phase == "Running" and b'"waiting"' not in text and b'"terminated"' not in text:
+    statuses = text.find(b'ontainerStatuses"')
+    if phase != "Failed" and statuses < 0:
         return None
-    if phase != "Failed" and b'ontainerStatuses"' not in text:
+    if (
+        phase == "Running"
+        and text.find(b'"waiting"', statuses) < 0
+        and text.find(b'"terminated"', statuses) < 0
+    ):
         return None
     status = _decode(text).status
     if phase == "Pending" and b'"postStart"' in text:

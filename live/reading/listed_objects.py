@@ -1,7 +1,7 @@
 """Saved objects as an observer takes them: with a kind, a name and a namespace."""
 
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -64,7 +64,7 @@ _heading: Final = msgspec.json.Decoder(_Heading).decode
 _fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
-class ListedObject(NamedTuple):
+class ListedObject(msgspec.Struct, frozen=True, gc=False):
     """An object as JSON, and as plain data at least the fields that name it or have times."""
 
     heading: dict[str, Any]
@@ -93,7 +93,9 @@ def without_decoding(saved: SavedObject) -> ListedObject | None:
     except (msgspec.DecodeError, UnicodeError, RecursionError):  # decoding all of it tells what is wrong
         return None
     text = msgspec.Raw(saved.content)
-    if implied := {field: value for field, value in saved.implied.items() if field not in heading}:
+    if implied := saved.implied and {
+        field: each for field, each in saved.implied.items() if field not in heading
+    }:
         heading |= implied
     if implied and implied != _OF_POD:  # a Pod is read without them, so its text needs no copy
         text = msgspec.Raw(msgspec.json.encode(implied)[:-1] + b"," + bytes(text).lstrip()[1:])

@@ -1,6 +1,7 @@
 """Which kinds an answer needs: ganger's own, the gangs of other systems, and those that are only read."""
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from typing import Final
 
 from ganger.domain.kube.kinds import (
@@ -80,6 +81,7 @@ def listed_as(api_group: str, kind: str) -> str | None:
     return kind if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS else None
 
 
+@lru_cache(maxsize=256)
 def turn_of(api_group: str, kind: str) -> int:
     """Where among others of a moment objects of a kind come: Pods name groups, and Events are about all."""
     if (api_group, kind) in EVENTS:

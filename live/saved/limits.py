@@ -31,6 +31,7 @@ MOST_OF_INDEX: Final = 16 << 20
 
 _PIECE: Final = 1 << 20
 _LARGE_OBJECT: Final = 128 << 10
+_MARK: Final = b'"metadata"'
 _MARKS_OF_OBJECT: Final = 3
 """An object has `metadata`, and so have its templates. In YAML, the dashes of items count."""
 
@@ -66,11 +67,9 @@ class Allowance:
                 self._of_dump += copy.write(piece)
                 self.check_size(self._of_dump)
                 # What has too many objects for a dump, or too few, is refused before its end.
-                objects = piece.split(b'"metadata"')[1:]
-                marks += len(objects) or piece.count(b"\n- ")
+                marks += piece.count(_MARK) or piece.count(b"\n- ")
                 self.check_objects(marks // _MARKS_OF_OBJECT)
-                of_objects = len(set(objects)) * _LARGE_OBJECT  # no cluster has an object twice
-                self._bytes = self._within_limit(self._bytes + max(len(piece) - of_objects, 0))
+                self._bytes = self._within_limit(self._bytes + _beyond_objects(piece))
             copy.flush()
             return MappedText(copy.fileno(), 0, access=mmap.ACCESS_READ)
 
@@ -104,3 +103,11 @@ class Allowance:
         self._files += 1
         if self._files > MOST_FILES:
             raise TooLarge(f"{self._name} has more than {MOST_FILES:,} files, the limit: give a part of it")
+
+
+def _beyond_objects(piece: bytes) -> int:
+    """The bytes of `piece` beyond what its different objects may have. No cluster has an object twice."""
+    enough = len(piece) // _LARGE_OBJECT + 1
+    if len(set(piece.split(_MARK, enough + 1)[1:-1])) == enough:  # the first few tell it of a real cluster
+        return 0
+    return max(len(piece) - len(set(piece.split(_MARK)[1:])) * _LARGE_OBJECT, 0)

@@ -3,6 +3,7 @@
 import gzip
 import json
 from contextlib import closing
+from unittest.mock import patch
 
 import pytest
 import yaml
@@ -14,6 +15,7 @@ from ganger.domain.errors import GangerError
 from ganger.live.observing.kept_objects import plain, whole
 from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
+from ganger.live.saved import limits
 from ganger.live.saved.yaml_items import read_quickly
 from ganger.store.engine import open_store
 from ganger.store.errors import TooLarge
@@ -83,6 +85,13 @@ def test_only_a_dump_in_json_may_be_larger_than_other_text(tmp_path, map_all, mo
     (tmp_path / "yaml").write_text(yaml.safe_dump(json.loads(LIST)))
     assert len(read(tmp_path / "json")) == len(ITEMS)
     assert all("f is larger than" in read(tmp_path / name) for name in ("comments", "yaml"))
+
+
+@given(st.lists(st.sampled_from([b'"metadata"', b"a", b"b", b" " * 30]), max_size=30).map(b"".join))
+def test_only_different_objects_allow_more_bytes(piece):
+    objects = set(piece.split(b'"metadata"')[1:])
+    with patch.object(limits, "_LARGE_OBJECT", 50):
+        assert limits._beyond_objects(piece) == max(len(piece) - 50 * len(objects), 0)
 
 
 def test_a_file_beyond_the_limit_is_refused_unread(tmp_path):
