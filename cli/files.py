@@ -12,11 +12,11 @@ from typing import Any, BinaryIO, NamedTuple, overload
 from msgspec.structs import replace
 
 from ganger.cli.console import note, warn
+from ganger.cli.counts import counted
 from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import Document
 from ganger.domain.admission.documents.limits import MOST_VALUES
 from ganger.domain.errors import Refused
-from ganger.domain.kube.wording import so_many
 from ganger.live.saved.reader import read_saved
 from ganger.live.saved.skipped_kinds import CHANGE_PODS, is_skipped
 from ganger.store.errors import BadArchive
@@ -159,12 +159,6 @@ def naming_the_place(manifests: Manifests) -> Iterator[None]:
         if not manifests.place:
             raise
         raise CannotDo(f"{manifests.place_of(refusal)}: {refusal}") from refusal
-
-
-def counted(kinds: Counter[str]) -> str:
-    """`12 Nodes, 98 Pods`."""
-    ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
-    return ", ".join(so_many(count, kind) for kind, count in ranked)
 
 
 def _opened(path: str | PastedText) -> tuple[Path | BinaryIO, str]:

@@ -10,6 +10,7 @@ import msgspec
 from ganger.domain.admission.api_types.meta import Object
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.faults import REQUIRED
+from ganger.domain.admission.nesting import is_too_deep
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD, POD_GROUP, VOLUME_KINDS, Kind, kind_of
@@ -104,8 +105,6 @@ def check_followers(kind: Kind, manifest: Mapping[str, Any]) -> None:
 
 def _check_values(manifest: dict[str, Any]) -> None:
     """Raise BadRequest if `manifest` is nested more deeply than is allowed, or has a null."""
-    from ganger.domain.admission.documents import is_too_deep  # it loads yaml, which `why` does not need
-
     if is_too_deep(manifest):
         raise BadRequest("it is nested too deep")
     _check_nulls(manifest)

@@ -1,12 +1,12 @@
 """The policy of a State, and the policy `kube-scheduler`. The other policy is in `gpu/policy`."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cache
 
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.policy import GpuRules
 from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
@@ -28,7 +28,15 @@ from ganger.domain.state.state import State
 
 
 def policy_of(state: State) -> Policy:
-    return KubeSchedulerRules(state) if state.policy is None else GpuRules(state)
+    return KubeSchedulerRules(state) if state.policy is None else _gpu_rules()(state)
+
+
+@cache
+def _gpu_rules() -> Callable[[State], Policy]:
+    """Imported when it is first needed: most clusters that are asked about have another scheduler."""
+    from ganger.domain.scheduling.gpu.policy import GpuRules
+
+    return GpuRules
 
 
 class KubeSchedulerRules(Policy):

@@ -7,7 +7,7 @@ Two forms have fields of their own: the `LogEntry` of Google Cloud, and the tabl
 
 import re
 from codecs import BOM_UTF8
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any, Final
 
@@ -133,6 +133,11 @@ _DRY_RUN: Final = re.compile(rb'"dryRun":\s*\["All"')
 
 _events: Final = msgspec.json.Decoder(_AuditEvent)
 _log_entries: Final = msgspec.json.Decoder(_LogEntry)
+
+
+def is_audit_log(entries: Iterable[bytes]) -> bool:
+    """Whether a request stands in one of `entries`: lines of a file, or all of it."""
+    return any(request is not None for entry in entries for request in requests_in(entry))
 
 
 def requests_in(text: bytes) -> Iterator[AuditedRequest | None]:

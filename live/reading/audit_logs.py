@@ -25,11 +25,6 @@ class AuditLog:
     lacks: Sequence[str]
 
 
-def is_audit_log(entries: Iterable[bytes]) -> bool:
-    """Whether a request stands in one of `entries`: lines of a file, or all of it."""
-    return any(request is not None for entry in entries for request in requests_in(entry))
-
-
 @contextmanager
 def opened_audit_log(entries: Iterable[bytes], name: str) -> Iterator[AuditLog]:
     """The audit log in `entries`, which messages call `name`. It is read to its end first.

@@ -11,15 +11,15 @@ from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from itertools import chain, islice, takewhile
 from pathlib import Path
-from typing import Any, BinaryIO, Final, Literal
+from typing import TYPE_CHECKING, Any, BinaryIO, Final, Literal
 
 import msgspec
 
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
+from ganger.live.audit.entries import is_audit_log
 from ganger.live.observing.observer import Change, Observation
-from ganger.live.reading.audit_logs import AuditLog, is_audit_log, opened_audit_log
 from ganger.live.reading.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
 from ganger.live.reading.needed_kinds import is_only_read, is_read
 from ganger.live.reading.other_kinds import Named, other_kind, parts_of_jobs
@@ -31,6 +31,9 @@ from ganger.live.saved.reader import Saved, SavedFile, is_container, read_saved
 from ganger.live.saved.unreadable import SAVE_AGAIN, problem_with
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MOST_WHOLE, as_utf8_stream, open_archive, read_edited_lines
+
+if TYPE_CHECKING:
+    from ganger.live.reading.audit_logs import AuditLog
 
 MOST_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
@@ -142,7 +145,7 @@ def opened_source(
             return
         saved = read_saved(path, name, only_scheduling=True, asked=asked)
         if (content := _audit_log_in(saved)) is not None:
-            yield _audited(opened.enter_context(opened_audit_log([content], name)), name, tally)
+            yield _audited([content], name, tally, opened)
         else:
             source = _listed(saved, name, tally, namespace, asked)
             del saved  # its texts are freed with the last of their objects
@@ -164,7 +167,7 @@ def _stream(path: Path, name: str, tally: Tally, opened: ExitStack) -> Source | 
         return Source("watch", _in_time(_watched(opened.enter_context(_text_of(path)), name), tally))
     if _has_audited_lines(path):
         lines = read_edited_lines(opened.enter_context(_text_of(path)))
-        return _audited(opened.enter_context(opened_audit_log(lines, name)), name, tally)
+        return _audited(lines, name, tally, opened)
     return None
 
 
@@ -196,11 +199,14 @@ def _audit_log_in(saved: Saved) -> bytes | None:
     return content if is_audit_log([content]) else None
 
 
-def _audited(log: AuditLog, name: str, tally: Tally) -> Source:
+def _audited(entries: Iterable[bytes], name: str, tally: Tally, opened: ExitStack) -> Source:
+    from ganger.live.reading.audit_logs import opened_audit_log
+
+    log = opened.enter_context(opened_audit_log(entries, name))
     return Source("audit", _in_requests(log, name, tally), log.lacks)
 
 
-def _in_requests(log: AuditLog, name: str, tally: Tally) -> Iterator[Moment]:
+def _in_requests(log: "AuditLog", name: str, tally: Tally) -> Iterator[Moment]:
     """The observations of an audit log. Like the times in objects, theirs are whole seconds: so those of a
     second are written together, which takes half the time."""
     for at, place, seen in log.observations:

@@ -7,23 +7,20 @@ stay text, until the observer reads the few fields that it keeps.
 import re
 from array import array
 from collections.abc import Iterator
-from itertools import chain, islice, pairwise
+from functools import lru_cache
+from itertools import pairwise
 from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest
 from ganger.live.saved.json_values import ends_of_items
 from ganger.live.saved.limits import MOST_OF_OBJECT, Allowance
 from ganger.live.saved.mapped_text import Text
 from ganger.live.saved.parts import Part
-from ganger.live.saved.yaml_items import read_quickly
 from ganger.store.errors import TooLarge
 
-_LIST: Final = "List"
-_ITEMS: Final = re.compile(rb"^items: *\r?\n( *)(?=- )", re.MULTILINE)
-_END_OF_ITEMS: Final = re.compile(rb"\n[^\s#-]")
+LIST: Final = "List"
 _PLACE: Final = re.compile(r"(?:, document \d+)?(?:, line (\d+))?")
 
 
@@ -42,14 +39,20 @@ class SavedObject(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def place(self) -> str:
-        return f"{self.source}, document {self.part.index}, line {self.part.line}"
+        return _place(self.source, self.part.index, self.part.line)
 
     def manifests(self) -> list[dict[str, Any]]:
         """The object as plain data, or its items if it is a list itself. Raises BadRequest."""
         if isinstance(self.content, dict):
             return [{**self.implied, **self.content}]
-        values = _values(bytes(self.content).strip(), self.source, self.part)
+        values = values_in(bytes(self.content).strip(), self.source, self.part)
         return [{**self.implied, **value} for value in values]
+
+
+@lru_cache(maxsize=1)
+def _place(source: str, document: int, line: int) -> str:
+    """One text for all items of a list."""
+    return f"{source}, document {document}, line {line}"
 
 
 class _Frame(msgspec.Struct, rename="camel"):
@@ -63,19 +66,13 @@ class _Frame(msgspec.Struct, rename="camel"):
 _frame: Final = msgspec.json.Decoder(_Frame).decode
 
 
-def objects_in(
+def objects_in_json(
     content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
     """The objects in `part` of `content`. They are counted at once, and decoded when they are asked for.
 
     `implied` holds for the items of a bare array. Raises TooLarge, and later BadRequest.
     """
-    return (_in_json if part.is_json else _in_yaml)(content, part, source, allowance, implied)
-
-
-def _in_json(
-    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
-) -> Iterator[SavedObject]:
     text = memoryview(content)
     if part.listed is not None and (of_items := _implied_in(part.listed.frame, implied)) is not None:
         allowance.count_objects(len(part.listed.ends) - 1)
@@ -90,15 +87,15 @@ def _in_json(
         except (msgspec.ValidationError, UnicodeError):  # reading it as an object tells what is wrong
             frame = _Frame()
         listed = memoryview(frame.items)
-        if not (frame.kind or "").endswith(_LIST) or bytes(listed[:1]) not in (b"[", b"n"):
+        if not (frame.kind or "").endswith(LIST) or bytes(listed[:1]) not in (b"[", b"n"):
             if frame.kind:
-                _check_size(len(items), source, part)
+                check_size(len(items), source, part)
             return iter([SavedObject(items, {}, source, part)])
-        items, implied = listed, _implied_by(frame.api_version, frame.kind)  # an array, or null
+        items, implied = listed, implied_by(frame.api_version, frame.kind)  # an array, or null
     ends = array("q", [0])
     for end in ends_of_items(items) if items[0] == ord("[") else ():
         allowance.count_objects()
-        _check_size(end - ends[-1], source, part)
+        check_size(end - ends[-1], source, part)
         ends.append(end)
     return (SavedObject(items[start + 1 : end], implied, source, part) for start, end in pairwise(ends))
 
@@ -111,61 +108,14 @@ def _implied_in(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None
         found = _frame(frame)
     except (msgspec.ValidationError, UnicodeError):
         return None
-    is_list = (found.kind or "").endswith(_LIST) and bytes(found.items) == b"[]"
-    return _implied_by(found.api_version, found.kind) if is_list else None
+    is_list = (found.kind or "").endswith(LIST) and bytes(found.items) == b"[]"
+    return implied_by(found.api_version, found.kind) if is_list else None
 
 
-def _in_yaml(
-    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
-) -> Iterator[SavedObject]:
-    """Each item of a list in block style is read as a document of its own."""
-    if content.startswith(b"- ", part.start):
-        first, last, dash = part.start, part.end, b"- "
-    elif found := _ITEMS.search(content, part.start, part.end):
-        after = _END_OF_ITEMS.search(content, found.end(), part.end)
-        first, last, dash = found.start(1), part.end if after is None else after.start() + 1, found[1] + b"- "
-    else:
-        return _at_once(content, part, source)
-    allowance.count_objects(content.count(b"\n" + dash, first, last) + 1)
-
-    def one_by_one() -> Iterator[SavedObject]:
-        done = 0
-        try:
-            kind = implied if first == part.start else _of_frame(content, part, first, last)
-            starts = re.compile(b"\n" + dash).finditer(content, first, last)
-            for start, end in pairwise(chain([first], (each.start() + 1 for each in starts), [last])):
-                _check_size(end - start, source, part)
-                text = b" " * len(dash) + content[start + len(dash) : end]
-                if (quick := read_quickly(text)) is not None:
-                    yield SavedObject(quick[0], kind, source, part, quick[1])
-                    done += 1
-                    continue
-                for item in read_documents(text, ""):
-                    yield SavedObject(item.value, kind, source, part)
-                    done += 1
-        except BadRequest:  # an alias of another item, or an error: the whole document tells which
-            yield from islice(_at_once(content, part, source), done, None)
-
-    return one_by_one()
-
-
-def _of_frame(content: Text, part: Part, first: int, last: int) -> dict[str, Any]:
-    """What a YAML list implies, whose items are between `first` and `last`. Raises BadRequest for no list."""
-    before = content[part.start : content.rfind(b"items:", part.start, first)]
-    frames = [each.value for each in read_documents(before + b"items: 0\n" + content[last : part.end], "")]
-    if not str(frames[0].get("kind")).endswith(_LIST):
-        raise BadRequest("kind: must be that of a list")
-    return _implied_by(frames[0].get("apiVersion"), frames[0]["kind"])
-
-
-def _at_once(content: Text, part: Part, source: str) -> Iterator[SavedObject]:
-    for value in _values(content[part.start : part.end], source, part):
-        if not (str(value.get("kind")).endswith(_LIST) and value.get("items", ()) is None):
-            yield SavedObject(value, {}, source, part)
-
-
-def _values(text: bytes, source: str, part: Part) -> list[dict[str, Any]]:
+def values_in(text: bytes, source: str, part: Part) -> list[dict[str, Any]]:
     """The objects in `text`, which begins `part`. Raises BadRequest with the place in the whole file."""
+    from ganger.domain.admission.documents import read_documents  # it loads yaml
+
     try:
         return [document.value for document in read_documents(text, "")]
     except BadRequest as error:
@@ -175,12 +125,12 @@ def _values(text: bytes, source: str, part: Part) -> list[dict[str, Any]]:
         raise BadRequest(f"{source}, document {part.index}{line}{str(error)[place.end() :]}") from error
 
 
-def _implied_by(api_version: Any, kind_of_list: Any) -> dict[str, Any]:
-    kind = str(kind_of_list).removesuffix(_LIST)
+def implied_by(api_version: Any, kind_of_list: Any) -> dict[str, Any]:
+    kind = str(kind_of_list).removesuffix(LIST)
     return {"apiVersion": api_version, "kind": kind} if kind else {}
 
 
-def _check_size(size: int, source: str, part: Part) -> None:
+def check_size(size: int, source: str, part: Part) -> None:
     if size > MOST_OF_OBJECT:
         limit = f"{MOST_OF_OBJECT >> 20} MiB, the limit for an object"
         raise TooLarge(f"{source}, document {part.index}: an object is larger than {limit}")

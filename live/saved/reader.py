@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager, nullcontext
 from dataclasses import dataclass, field
 from io import SEEK_END, BytesIO
 from pathlib import Path
-from typing import IO, BinaryIO, cast
+from typing import IO, Any, BinaryIO, cast
 
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.wording import named, so_many
@@ -18,7 +18,7 @@ from ganger.live.saved.containers import BLOCK, Member, in_archive, in_folder, i
 from ganger.live.saved.limits import Allowance
 from ganger.live.saved.mapped_text import Text, release
 from ganger.live.saved.messages import forbidden_in, is_failure
-from ganger.live.saved.objects import SavedObject, objects_in
+from ganger.live.saved.objects import SavedObject, objects_in_json
 from ganger.live.saved.parts import Part, parts_of
 from ganger.live.saved.unreadable import unknown_format
 from ganger.store.errors import BadArchive, TooLarge
@@ -181,9 +181,7 @@ class _Reading:
             elif part:
                 file.messages.append(part)
         implied = bundles.implied_by_path(file.path)
-        file.documents = [
-            objects_in(file.content, part, file.name, self.allowance, implied) for part in file.parts
-        ]
+        file.documents = [self._objects_in(file, part, implied) for part in file.parts]
         release()
         if not file.path and bundles.is_cluster_info(file.content, len(file.parts)):
             self._saved.lacks.append(bundles.CLUSTER_INFO)
@@ -196,3 +194,10 @@ class _Reading:
                 self._saved.lacks.append(f"{file.name} may lack objects, since kubectl said: {message}")
             else:
                 self._saved.notes.append(f"{file.name}: kubectl said: {message}")
+
+    def _objects_in(self, file: SavedFile, part: Part, implied: dict[str, Any]) -> Iterator[SavedObject]:
+        if part.is_json:
+            return objects_in_json(file.content, part, file.name, self.allowance, implied)
+        from ganger.live.saved.yaml_objects import objects_in_yaml
+
+        return objects_in_yaml(file.content, part, file.name, self.allowance, implied)

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 from support.commands.forking import Forked, python
 from support.objects.build import Manifest, node, pod
@@ -259,6 +260,9 @@ DECIDING = {
 }
 PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}
 EXPLAINING = {"ganger.domain.explaining.figures"}
+SQL = {"sqlalchemy", "sqlite3"}
+OTHER_FORMATS = {"yaml", "ganger.live.reading.audit_logs"}
+CLUSTERS = ROOT / "examples" / "clusters"
 
 
 @pytest.mark.sampled(every=7)
@@ -287,15 +291,38 @@ EXPLAINING = {"ganger.domain.explaining.figures"}
     ],
 )
 def test_little_is_loaded_for_little(book: MemoryCluster, words: list[str], spared: set[str]) -> None:
-    loaded = (
-        f"import sys; from ganger.cli.main import run; run({words}); print(); print(*sorted(sys.modules))"
-    )
-    done = subprocess.run(
-        [sys.executable, "-c", loaded], capture_output=True, text=True, env=environment(), check=True
-    )
+    assert not spared & modules_after(words)
 
-    loaded_in_vain = spared & set(done.stdout.splitlines()[-1].split())
-    assert not loaded_in_vain
+
+@pytest.mark.parametrize(
+    ("words", "file"),
+    [
+        pytest.param(["why", "llm"], "native.json", id="why"),
+        pytest.param(["why", "-A"], "kueue.json", id="why -A"),
+    ],
+)
+def test_little_is_loaded_for_a_file(words: list[str], file: str) -> None:
+    loaded = modules_after([*words, "-f", str(CLUSTERS / file)])
+
+    assert not (SQL | OTHER_FORMATS | {"ganger.domain.scheduling.gpu.policy"}) & loaded
+
+
+def test_no_sql_is_loaded_for_a_running_cluster(tmp_path: Path) -> None:
+    with small_cluster(ScriptedApiServer()).running() as server:
+        loaded = modules_after(["why", "-A", "--kubeconfig", str(write_kubeconfig(tmp_path, server.url))])
+
+    assert not SQL & loaded
+
+
+def modules_after(words: list[str]) -> set[str]:
+    """The modules that a new process has after the command, which must have answered."""
+    code = f"import sys; from ganger.cli.main import run; print('\\n', run({words}), *sorted(sys.modules))"
+    done = subprocess.run(
+        [sys.executable, "-c", code], capture_output=True, text=True, env=environment(), check=True
+    )
+    exit_code, *modules = done.stdout.splitlines()[-1].split()
+    assert exit_code in ("0", "1"), done.stderr
+    return set(modules)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="counts the threads in /proc")

@@ -48,7 +48,7 @@ def command(
     It is for `-f`: a List in JSON, with the cluster's version, the time, and the kinds that were listed or
     refused. It has no Secret, no ConfigMap, no value of `env` and no command line.
     """
-    from ganger.cli.files import counted
+    from ganger.cli.counts import counted
     from ganger.cli.whole_files import whole_or_not_at_all
     from ganger.live.advising.missing_rights import summed_up
     from ganger.live.api_server.opening import open_cluster

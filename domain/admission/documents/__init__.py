@@ -16,7 +16,6 @@ import msgspec
 import yaml
 
 from ganger.domain.admission.documents.limits import (
-    MOST_DEPTH,
     MOST_YAML_VALUES,
     TOO_DEEP,
     check_json,
@@ -25,6 +24,7 @@ from ganger.domain.admission.documents.limits import (
     not_yaml,
 )
 from ganger.domain.admission.encodings import as_utf8
+from ganger.domain.admission.nesting import MOST_DEPTH, is_too_deep
 from ganger.domain.errors import BadRequest
 from ganger.domain.log.envelope import has_encoding
 
@@ -109,11 +109,6 @@ def read_value(text: str | bytes, source: str) -> Any:
         raise BadRequest(f"{source}: {error.__cause__ or TOO_DEEP}") from error
 
 
-def is_too_deep(value: Any) -> bool:
-    """Whether `value` is nested more deeply than a manifest may be."""
-    return _deeper_than(MOST_DEPTH, value)
-
-
 def needs_quotes(text: str) -> bool:
     """Whether `text` without quotes may be read as something else than a string."""
     return any(form.match(text) for _, form in _Loader.yaml_implicit_resolvers.get(text[:1], ()))
@@ -190,14 +185,6 @@ def _texts(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
     elif isinstance(value, list):
         for index, inner in enumerate(value):
             yield from _texts(inner, f"{path}[{index}]")
-
-
-def _deeper_than(levels: int, value: Any) -> bool:
-    if isinstance(value, dict):
-        value = value.values()
-    elif not isinstance(value, list):
-        return False
-    return levels == 0 or any(_deeper_than(levels - 1, item) for item in value)
 
 
 def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:

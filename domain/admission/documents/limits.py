@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import yaml
 
+from ganger.domain.admission.nesting import MOST_DEPTH
 from ganger.domain.errors import BadRequest
 
 MOST_VALUES: Final = 10_000_000
@@ -18,9 +19,6 @@ MOST_VALUES: Final = 10_000_000
 
 MOST_YAML_VALUES: Final = 3_000_000
 """The same for YAML, whose reader needs more memory for each value, and counts the keys."""
-
-MOST_DEPTH: Final = 100
-"""The most lists and mappings within each other."""
 
 MOST_UNFOLDING: Final = 10
 """The most values that aliases may make of a byte of YAML. More can only come from aliases of aliases."""
