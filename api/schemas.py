@@ -6,10 +6,10 @@ are made of stored bytes and of plain objects.
 
 from collections.abc import Iterable, Mapping
 from types import UnionType
-from typing import Annotated, Any, Final, get_args
+from typing import Any, Final, get_args
 
 import msgspec
-from msgspec import UNSET, Meta, UnsetType
+from msgspec import UNSET, UnsetType
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 
@@ -158,9 +158,8 @@ class Configuration(AnswerBody):
     pod_max_backoff_seconds: float
     percentage_of_nodes_to_score: int
     profiles: list[dict[str, Any]]
-    ganger: Annotated[
-        dict[str, str], Meta(description="retry: onChange or byClock; siblings: greedy or lean")
-    ]
+    ganger: dict[str, str | float | list[str]]
+    """`policy`, `retry`, `siblings`, and the settings of the policy `gpu`, as for `ganger config set`."""
 
 
 _ANSWERS: Final = (

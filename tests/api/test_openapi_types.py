@@ -148,6 +148,11 @@ def test_history_why_and_report_are_sent_as_described(api: Api, document: Json) 
     assert [fault for path, name in answers.items() for fault in _faults(document, name, api.get(path))] == []
 
 
+def test_the_settings_of_the_policy_gpu_are_sent_as_described(api: Api, document: Json) -> None:
+    sent = api.client.put(f"{BOOK}/config", json={"ganger": {"policy": "gpu"}}).json()
+    assert _faults(document, "Configuration", sent) == []
+
+
 # Descriptions
 
 
