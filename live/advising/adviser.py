@@ -1,4 +1,8 @@
-"""Advice for the log of a recorded cluster: once for each entity and finding."""
+"""Advice for the log of a recorded cluster: once for each entity and finding.
+
+A refusal is evaluated on the State at its first verdict, and a binding on the State before it. A refusal that
+only a list shows is evaluated once all kinds are listed, and an incomplete group on the current State.
+"""
 
 import hashlib
 from collections import deque

@@ -1,8 +1,14 @@
 """Backups: all clusters of a store in one file, which SQLite and PostgreSQL can restore.
 
-A backup is JSON lines, compressed with zstd: a header; for each cluster a line about it, its log as a
-`ganger-log` file, and its idempotency keys; at the end the hash of everything before. `docs/storage.md`
-describes it.
+A backup is JSON lines, compressed with zstd:
+
+- a header: `format` (`ganger-backup`), `version`, and the numbers of `clusters` and of `events`;
+- for each cluster, a line with its `name`, the `epoch` of its lease, `origin` if it is a fork, the number of
+  its `keys`, and in `recorder` what a recorder needs to resume;
+- then its log, as a `ganger-log` file (docs/log-format.md);
+- then a line for each idempotency key: `key`, the positions `first` and `last` of its batch, and the `digest`
+  of what was asked;
+- at the end, the `sha256` of all lines before it.
 
 Other processes may write and prune during a backup. It reads in one transaction, which gives the store as it
 was at one moment. Snapshots are left out, since they can be computed from the log.
