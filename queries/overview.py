@@ -1,5 +1,6 @@
 """All jobs of a State that have not started, with their findings. No remedy is searched for."""
 
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 
@@ -12,7 +13,7 @@ from ganger.domain.findings.shown import shown_finding
 from ganger.domain.gpus.cards import as_number, rounded_up
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import plural
+from ganger.domain.kube.wording import number_of, plural, so_many
 from ganger.domain.state.state import State
 from ganger.live.advising.missing_rights import is_forbidden
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
@@ -31,14 +32,35 @@ from ganger.queries.why.many_jobs import ManyJobs
 from ganger.worker.cluster import Cluster
 
 
+class CheckingTime:
+    """Allows checks for `seconds` from the first one on, or with None for ever. It counts those `refused`."""
+
+    def __init__(self, seconds: float | None) -> None:
+        self._seconds, self.refused = seconds, 0
+        self._ends: float | None = None
+
+    def allows_another(self) -> bool:
+        if self._seconds is None:
+            return True
+        now = time.monotonic()
+        self._ends = self._ends or now + self._seconds
+        self.refused += now >= self._ends
+        return now < self._ends
+
+
 def overview_at(
     cluster: Cluster,
     moment: Moment | None,
     namespace: str | None,
     sees: Callable[[str], bool] = sees_all,
     on_started: Callable[[Case], None] = lambda _: None,
+    *,
+    within_s: float | None = None,
 ) -> UnstartedJobs:
-    """`unstarted_jobs` at a `moment`, or now. Raises Expired if the log does not reach it."""
+    """`unstarted_jobs` at a `moment`, or now. Raises Expired if the log does not reach it.
+
+    No further job is checked after `within_s` seconds of checking.
+    """
     cluster.read_beginning()
     if moment is None:
         with cluster.lock:
@@ -48,11 +70,15 @@ def overview_at(
         state, now = cluster.state_at(moment.position), moment.now
     recorded = recorded_namespaces(state)
     has_pods = has_read_pods(cluster, state) and (recorded is None or namespace in (None, *recorded))
+    limit = CheckingTime(within_s)
+    items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
         namespace=namespace,
-        items=tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started)),
+        items=items,
+        unchecked=limit.refused,
         lacks=(
+            *([_not_checked(limit.refused)] if limit.refused else ()),
             *_lacks(state, namespace, recorded),
             *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
         ),
@@ -70,16 +96,21 @@ def unstarted_jobs(
     namespace: str | None,
     sees: Callable[[str], bool] = sees_all,
     on_started: Callable[[Case], None] = lambda _: None,
+    limit: CheckingTime | None = None,
 ) -> list[UnstartedJob]:
     """The jobs of `namespace`, or of all, that one `sees` and that are not known to have started.
 
     They are grouped by the code of their headline, the largest group first. `on_started` gets each of the
-    other jobs. `state` must not change.
+    other jobs, except those that `limit` refuses. `state` must not change.
     """
     many = ManyJobs(cluster, state, now)
     found = []
     for case in (many.case_of(ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
-        if plainly_runs(case) or has_started(*(checked := many.checked(case))):
+        if plainly_runs(case):
+            on_started(case)
+        elif limit is not None and not limit.allows_another():
+            continue
+        elif has_started(*(checked := many.checked(case))):
             on_started(case)
         else:
             found.append(_judged(*checked, sees))
@@ -104,6 +135,11 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
         findings=tuple(shown_finding(each, audience) for each in with_never(case, findings)),
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
+
+
+def _not_checked(jobs: int) -> str:
+    verbs = number_of(jobs, "was not checked in time, and is", "were not checked in time, and are")
+    return f"{so_many(jobs, 'job')} that may wait {verbs} not listed; `ganger why -A` checks all jobs"
 
 
 def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:

@@ -59,6 +59,8 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     ganger simulates."""
     is_restricted: bool = False
     """Whether the API server refused to list the Pods of all namespaces."""
+    unchecked: int = 0
+    """How many jobs may wait, but were not checked in time. They are not in `items`, and `lacks` says so."""
 
     @property
     def is_whole(self) -> bool:

@@ -1,7 +1,8 @@
 """Metrics about jobs: their GPUs and waits, and in a real cluster those that have not started, by cause.
 
-Jobs are checked in a thread of their own, and only when a scrape asks. A scrape waits a moment for that, and
-else gets the figures of the last time.
+Jobs are checked in a thread of their own, and only when a scrape asks. That thread gives way to the
+scheduler. A scrape waits a moment for it, and else gets the last cause of each job, and the number of jobs
+that have none yet.
 """
 
 import asyncio
@@ -10,15 +11,16 @@ import logging
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from threading import Event, Thread
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final
 
 from prometheus_client import generate_latest
 from prometheus_client.core import GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
 from ganger.api.monitoring.gpu_metrics import GpuMetrics, GpuUsage, IsNamed
+from ganger.api.monitoring.low_priority import LowPriority
 from ganger.domain.errors import GangerError
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.times import SECOND
@@ -33,18 +35,13 @@ _LABELS: Final = ("cluster", "namespace", "stage", "code", "outlook")
 log = logging.getLogger("ganger.metrics")
 
 
-class _JobsFound(NamedTuple):
-    """The jobs `at` a time in microseconds; 0 before the first check has ended."""
-
-    at: int = 0
-    jobs: "Sequence[JobWithCause]" = ()
-
-
 @dataclass
 class _FollowedCluster:
+    """`checked_at` is when the last whole check began, in microseconds; 0 before the first has ended."""
+
     cluster: Cluster
     by_cause: "JobsByCause"
-    found: _JobsFound = field(default_factory=_JobsFound)
+    checked_at: int = 0
 
 
 class JobMetrics:
@@ -100,7 +97,9 @@ class JobMetrics:
 
                 self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
             if followed := self._followed.get(name):
-                followed.found = _JobsFound(cluster.clock.now(), followed.by_cause.current())
+                began = cluster.clock.now()
+                followed.by_cause.current(LowPriority().give_way)
+                followed.checked_at = began
         except GangerError as error:
             log.warning("the jobs of cluster %r were not checked: %s", name, error)
 
@@ -127,18 +126,23 @@ class _OfJobs(Collector):
         gpus = _gauge("gpus", "GPUs that these jobs ask for")
         wait = _gauge("longest_wait_seconds", "The longest wait among these jobs")
         checked = _gauge("checked_timestamp_seconds", "When these figures were found", ("cluster",))
+        unchecked = _gauge("unchecked_jobs", "Jobs that may wait, and are not counted yet", ("cluster",))
         for each in self._followed:
-            name, found, now = each.cluster.log.stream, each.found, each.cluster.clock.now()
-            checked.add_metric([name], found.at / SECOND)
+            name, now = each.cluster.log.stream, each.cluster.clock.now()
+            checked.add_metric([name], each.checked_at / SECOND)
+            found, left_out = each.by_cause.known()
+            unchecked.add_metric([name], left_out)
             for labels, same in sorted(self._by_labels(name, found).items()):
                 jobs.add_metric(labels, len(same))
                 gpus.add_metric(labels, as_number(sum(job.gpus for job in same)))
                 wait.add_metric(labels, max(now - min(job.since for job in same), 0) // SECOND)
-        yield from (jobs, gpus, wait, checked)
+        yield from (jobs, gpus, wait, checked, unchecked)
 
-    def _by_labels(self, cluster: str, found: _JobsFound) -> "dict[tuple[str, ...], list[JobWithCause]]":
+    def _by_labels(
+        self, cluster: str, found: "Sequence[JobWithCause]"
+    ) -> "dict[tuple[str, ...], list[JobWithCause]]":
         by_labels: dict[tuple[str, ...], list[JobWithCause]] = defaultdict(list)
-        for job in found.jobs:
+        for job in found:
             namespace = job.ref.namespace if self._is_named(cluster, job.ref.namespace) else ""
             stage = job.code.partition(".")[0]
             by_labels[cluster, namespace, stage, job.code, job.outlook.value].append(job)

@@ -1,6 +1,7 @@
 """The next attempt of an entity: its place in the queue, the time, the events that cause it, what is
 missing."""
 
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Container, Iterable
 
@@ -15,6 +16,7 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResource
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.policy import Order
 from ganger.domain.state.gpu.minimum import TASK_LABEL, lacks_task
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
@@ -77,19 +79,22 @@ def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
 
 def line_of(state: State, entity: Entity, now: int) -> QueuePlace | None:
     """The place of `entity` among those that are due; None if it is not due."""
-    queue, order = state.queue, order_at(state, now)
+    queue = state.queue
     if queue.lane(entity, now) is not Lane.ACTIVE:
         return None
-    active = sorted(
-        (each for each in queue.entities.values() if queue.lane(each, now) is Lane.ACTIVE), key=order
-    )
-    first = [each for each in active if order(each) < order(entity)]
+
+    def due_in_order() -> tuple[Order, list[Entity]]:
+        due = (each for each in queue.entities.values() if queue.lane(each, now) is Lane.ACTIVE)
+        return (order := order_at(state, now)), sorted(due, key=order)
+
+    order, active = state.remembered(line_of, (state.position, now), due_in_order)
+    before = bisect_left(active, order(entity), key=order)
     holders = {each.entity for each in reservations(state, now)}
     ahead = tuple(
         EntityAhead(entity=each.name, because=_because(state, each, entity, holders))
-        for each in first[:_SHOWN_AHEAD]
+        for each in active[: min(before, _SHOWN_AHEAD)]
     )
-    return QueuePlace(place=len(first) + 1, length=len(active), ahead=ahead)
+    return QueuePlace(place=before + 1, length=len(active), ahead=ahead)
 
 
 def _because(state: State, first: Entity, second: Entity, holders: Container[str]) -> str:

@@ -1,18 +1,19 @@
 """What Kueue would do with one Workload now, and why."""
 
+from functools import cached_property
+
 from msgspec import structs
 
-from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade
-from ganger.domain.quota.bids import QuotaBid, bid_of
-from ganger.domain.quota.cycles import QuotaCycles
+from ganger.domain.quota.answers import Admission, QueueStop
+from ganger.domain.quota.bids import QuotaBid
 from ganger.domain.quota.draft import FitsTopology, QuotaDraft
-from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
+from ganger.domain.quota.lone_bids import LoneBids
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaNode, QuotaObjects
+from ganger.domain.quota.played_cycles import PlayedCycles
 from ganger.domain.quota.preemption import debtors
-from ganger.domain.quota.protection import protected
-from ganger.domain.quota.settle import turns_of, waiting_by_root
+from ganger.domain.quota.settle import waiting_by_root
 from ganger.domain.quota.stops import eviction_due, queue_of
 from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.quota.victims import QuotaNeed
 
 
 def admit(
@@ -28,36 +29,77 @@ def admit(
     with a topology; without it the model cannot tell for those. `tree`, the tree of `objects`, saves summing
     the usage again, and is not changed.
     """
-    held = workload.reservation
-    if held and not (workload.finished or workload.evicted or eviction_due(objects, workload)):
-        return Admission(
-            outcome="admitted",
-            cluster_queue=held.cluster_queue,
-            flavors=held.flavors,
-            counts=held.counts,
-            usage=held.usage,
-            checks=tuple(name for name, state in sorted(workload.checks.items()) if state != "Ready"),
-        )
-    tree = tree or QuotaTree(objects)
-    draft = QuotaDraft(tree, fits_topology)
-    if stored := objects.workloads.get(workload.key):
-        draft.release(stored)
-    workload = structs.replace(workload, reservation=None)
-    queue, stops = queue_of(objects, workload), draft.stops(workload)
-    if stops or queue is None:
-        return _stopped(queue.name if queue else None, stops)
+    return Admissions(tree or QuotaTree(objects), fits_topology).of(workload)
 
-    alone = bid_of(draft, workload, queue)
-    strict = queue.queueing_strategy == "StrictFIFO"
-    if not alone.succeeds and not strict:
-        return _refused(draft, alone)
-    others = waiting_by_root(draft).get(tree.path(queue.node)[-1], [])
-    cycles = QuotaCycles(draft, [workload, *(one for one in others if one.key != workload.key)])
-    if not alone.succeeds:
-        return structs.replace(_refused(draft, alone), ahead=_ahead(cycles, alone))
-    if cycles.head(queue) is workload:
-        cycles.leave_out(_later_queues(tree, alone))
-    return _among_others(cycles, alone)
+
+class Admissions:
+    """`admit` for many Workloads of one tree. All that are asked about as they are stored share the cycles.
+
+    `released` is a Workload that has given its quota back.
+    """
+
+    def __init__(
+        self, tree: QuotaTree, fits_topology: FitsTopology | None, released: KueueWorkload | None = None
+    ) -> None:
+        self._tree, self._fits_topology, self._released = tree, fits_topology, released
+        self._played: dict[QuotaNode, PlayedCycles] = {}
+
+    def of(self, workload: KueueWorkload) -> Admission:
+        objects, held = self._tree.objects, workload.reservation
+        if held and not (workload.finished or workload.evicted or eviction_due(objects, workload)):
+            return Admission(
+                outcome="admitted",
+                cluster_queue=held.cluster_queue,
+                flavors=held.flavors,
+                counts=held.counts,
+                usage=held.usage,
+                checks=tuple(name for name, state in sorted(workload.checks.items()) if state != "Ready"),
+            )
+        stored, workload = objects.workloads.get(workload.key), structs.replace(workload, reservation=None)
+        if stored and stored.reservation:
+            return Admissions(self._tree, self._fits_topology, stored)._of_waiting(workload)
+        return self._of_waiting(workload)
+
+    def _of_waiting(self, workload: KueueWorkload) -> Admission:
+        queue, stops = queue_of(self._tree.objects, workload), self._alone.draft.stops(workload)
+        if stops or queue is None:
+            return _stopped(queue.name if queue else None, stops)
+        alone = self._alone.of(workload, queue)
+        if not alone.succeeds and queue.queueing_strategy != "StrictFIFO":
+            return self._alone.refusal(alone)
+        played = self._cycles_with(workload, queue)
+        head = played.first_heads.get(queue.name)
+        if not alone.succeeds:
+            return structs.replace(self._alone.refusal(alone), ahead=None if head == workload.key else head)
+        if head == workload.key and (later := _later_queues(self._tree, alone)):
+            played = self._new_cycles(workload, queue)
+            played.cycles.leave_out(later)
+        return _among_others(played, alone)
+
+    def _cycles_with(self, workload: KueueWorkload, queue: ClusterQueue) -> PlayedCycles:
+        if workload != self._tree.objects.workloads.get(workload.key):
+            return self._new_cycles(workload, queue)
+        if (root := self._tree.path(queue.node)[-1]) not in self._played:
+            self._played[root] = self._new_cycles(workload, queue)
+        return self._played[root]
+
+    def _new_cycles(self, workload: KueueWorkload, queue: ClusterQueue) -> PlayedCycles:
+        key, others = workload.key, self._waiting.get(self._tree.path(queue.node)[-1], [])
+        return PlayedCycles(self._new_draft(), [workload, *(one for one in others if one.key != key)])
+
+    @cached_property
+    def _waiting(self) -> dict[QuotaNode | None, list[KueueWorkload]]:
+        return waiting_by_root(self._alone.draft)
+
+    @cached_property
+    def _alone(self) -> LoneBids:
+        return LoneBids(self._new_draft())
+
+    def _new_draft(self) -> QuotaDraft:
+        draft = QuotaDraft(self._tree, self._fits_topology)
+        if self._released:
+            draft.release(self._released)
+        return draft
 
 
 def _later_queues(tree: QuotaTree, bid: QuotaBid) -> set[str]:
@@ -75,64 +117,23 @@ def _stopped(queue: str | None, stops: tuple[QueueStop, ...]) -> Admission:
     return Admission(outcome="unknown" if unknown else "waits", cluster_queue=queue, stops=stops)
 
 
-def _ahead(cycles: QuotaCycles, bid: QuotaBid) -> str | None:
-    head = cycles.head(bid.need.queue)
-    return head.key if head and head.key != bid.need.workload.key else None
-
-
-def _among_others(cycles: QuotaCycles, alone: QuotaBid) -> Admission:
+def _among_others(played: PlayedCycles, alone: QuotaBid) -> Admission:
     """Run cycles until a Workload that would succeed alone has its way, or cannot have it any more."""
-    need, key = alone.need, alone.need.workload.key
-    earlier: dict[str, None] = {}
+    need, key, cycles = alone.need, alone.need.workload.key, played.cycles
     rivals: tuple[str, ...] = ()
-    for turn in turns_of(cycles):
+    for turn, grants in played.turns_of(key):
         bid = turn.bid
-        if bid.need.workload.key != key:
-            if turn.granted and not bid.need.request.keys().isdisjoint(need.request):
-                earlier[bid.need.workload.key] = None
-        elif turn.granted:
+        if turn.granted:
             # A victim that only the model has admitted is preempted from nothing.
             real = [
                 (one, why) for one, why in bid.victims if cycles.draft.objects.workloads[one.key].reservation
             ]
             return bid._replace(victims=real).granted()
-        elif bid.succeeds:
-            rivals = turn.rivals
-        else:
-            return _waits(alone, blocked_by=tuple(earlier))
+        if not bid.succeeds:
+            return alone.waits(blocked_by=played.takers(grants, need.request))
+        rivals = turn.rivals
     if key in cycles.unknown:
         return _stopped(need.queue.name, cycles.unknown[key])
-    if ahead := _ahead(cycles, alone):
-        return structs.replace(_waits(alone), ahead=ahead)
-    return _waits(alone, blocked_by=rivals)
-
-
-def _waits(bid: QuotaBid, blocked_by: tuple[str, ...] = ()) -> Admission:
-    return Admission(
-        outcome="waits",
-        cluster_queue=bid.need.queue.name,
-        level=bid.choice.level,
-        blocked_by=blocked_by,
-        uncovered=bid.choice.uncovered,
-        no_topology=bid.no_topology,
-        grades=tuple(bid.choice.grades),
-    )
-
-
-def _refused(draft: QuotaDraft, bid: QuotaBid) -> Admission:
-    """The answer for a bid that fails, with the rules that protect the holders."""
-
-    def of_resource(one: ResourceGrade) -> ResourceGrade:
-        if one.grade > Grade.NO_VICTIMS or one.request > one.most:
-            return one
-        need = QuotaNeed(bid.need.workload, bid.need.queue, {one.pair: one.request}, (one.pair,))
-        return structs.replace(one, protected=protected(draft, need))
-
-    def of_flavor(one: FlavorGrade) -> FlavorGrade:
-        return structs.replace(one, resources=tuple(map(of_resource, one.resources)))
-
-    return structs.replace(
-        _waits(bid),
-        grades=tuple(map(of_flavor, bid.choice.grades)),
-        protected=protected(draft, bid.need) if bid.grade is Grade.NO_VICTIMS else (),
-    )
+    if (head := cycles.head(need.queue)) and head.key != key:
+        return structs.replace(alone.waits(), ahead=head.key)
+    return alone.waits(blocked_by=rivals)

@@ -48,6 +48,18 @@ class QuotaBid(NamedTuple):
             grades=tuple(choice.grades),
         )
 
+    def waits(self, blocked_by: tuple[str, ...] = ()) -> Admission:
+        """The answer for a bid that does not get its way."""
+        return Admission(
+            outcome="waits",
+            cluster_queue=self.need.queue.name,
+            level=self.choice.level,
+            blocked_by=blocked_by,
+            uncovered=self.choice.uncovered,
+            no_topology=self.no_topology,
+            grades=tuple(self.choice.grades),
+        )
+
 
 def bid_of(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
     """The first bid that succeeds, or else the very first.

@@ -10,7 +10,8 @@ The Pods of other jobs come and go all the time, and some findings change with t
 that has not started is also checked once a minute.
 """
 
-from collections import defaultdict
+from collections import defaultdict, deque
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -54,9 +55,9 @@ class JobWithCause(NamedTuple):
 
 
 class _CheckedJob(NamedTuple):
-    """`cause` is None if it has started. `names` are those of its objects `at` that time."""
+    """`cause` is None if it has started. `names` are those of its objects `at` that time; None: not yet."""
 
-    at: int
+    at: int | None
     uid: str
     names: frozenset[str]
     cause: JobWithCause | None
@@ -78,56 +79,81 @@ class _ChangesSince:
         return self.everything or not self.shared.isdisjoint(("", namespace))
 
 
+class KnownJobs(NamedTuple):
+    """The `jobs` that have not started, and how many others may wait, but were not checked yet."""
+
+    jobs: list[JobWithCause]
+    unchecked: int
+
+
 class JobsByCause:
-    """Follows the jobs of `cluster`. One thread at a time may use it."""
+    """Follows the jobs of `cluster`. One thread at a time may call `current`, and any thread `known`."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._position = 0
         self._checked: dict[str, dict[Ref, _CheckedJob]] = {}
-        """The jobs that do not plainly run, by namespace."""
+        """The jobs that do not plainly run, by namespace. For `known`, no key changes in place."""
 
-    def current(self) -> list[JobWithCause]:
+    def current(self, between_jobs: Callable[[], None] = lambda: None) -> list[JobWithCause]:
         """The jobs that have not started in the present State of the cluster. Raises StoreError, Expired."""
         cluster = self._cluster
+        now = cluster.clock.now()
+        due = {place for place, jobs in self._checked.items() if any(_is_due(j, now) for j in jobs.values())}
         with cluster.lock:
             now = cluster.clock.now()
-            due = {
-                place for place, jobs in self._checked.items() if any(_is_due(j, now) for j in jobs.values())
-            }
             is_same = cluster.state.position == self._position and not due
             state = None if is_same else cluster.state.fork(share_pods=False)
         if state is not None:
-            self._move_to(state, now, due)
-        return [job.cause for jobs in self._checked.values() for job in jobs.values() if job.cause]
+            self._move_to(state, now, due, between_jobs)
+        return self.known().jobs
 
-    def _move_to(self, state: State, now: int, due: set[str]) -> None:
+    def known(self) -> KnownJobs:
+        """The last cause of each job, also while `current` is at work."""
+        every = [job for jobs in self._checked.values() for job in jobs.values()]
+        return KnownJobs([job.cause for job in every if job.cause], sum(job.at is None for job in every))
+
+    def _move_to(self, state: State, now: int, due: set[str], between_jobs: Callable[[], None]) -> None:
         changes = _changes_in(self._cluster.log, self._position, state.position)
         places = {*due, *changes.names, *changes.shared, *filter(changes.concern, self._checked)} - {""}
         if changes.everything:
             places.update(namespaces_in(state))
-        many = ManyJobs(self._cluster, state, now)
+        # 1. Find the jobs, and those of them that need a check.
+        many, checked, outdated = ManyJobs(self._cluster, state, now), dict(self._checked), deque[Case]()
         for place in sorted(places):
-            cases = map(many.case_of, all_jobs(self._cluster, state, place))
-            self._checked[place] = {
-                case.ref: self._job(many, case, changes) for case in cases if not plainly_runs(case)
-            }
-        self._checked = {place: jobs for place, jobs in self._checked.items() if jobs}
+            earlier = checked.get(place, {})
+            jobs = checked[place] = {}
+            for case in map(many.case_of, all_jobs(self._cluster, state, place)):
+                between_jobs()
+                if not plainly_runs(case):
+                    job = jobs[case.ref] = _same_job(case, earlier.get(case.ref))
+                    if _is_due(job, now) or _has_changed(case, job, changes):
+                        outdated.append(case)
+        self._checked = {place: jobs for place, jobs in checked.items() if jobs}
+        # 2. Check them. A Case is dropped at once, since it keeps its analysis.
+        while outdated:
+            between_jobs()
+            jobs = checked[(case := outdated.popleft()).ref.namespace]
+            cause = _cause_of(many, case, jobs[case.ref].cause)
+            jobs[case.ref] = _CheckedJob(now, _uid_of(case), _names_in(case), cause)
         self._position = state.position
 
-    def _job(self, many: ManyJobs, case: Case, changes: _ChangesSince) -> _CheckedJob:
-        place, uid, names = case.ref.namespace, _uid_of(case), _names_in(case)
-        before = self._checked.get(place, {}).get(case.ref)
-        if before is None or before.uid != uid:
-            return _CheckedJob(case.now, uid, names, _cause_of(many, case, None))
-        has_changed = before.names != names or not names.isdisjoint(changes.names.get(place, ()))
-        if has_changed or changes.concern(place) or _is_due(before, case.now):
-            return _CheckedJob(case.now, uid, names, _cause_of(many, case, before.cause))
-        return before
+
+def _same_job(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
+    """`earlier`, unless that is another job with the same name."""
+    uid = _uid_of(case)
+    return (
+        earlier if earlier is not None and earlier.uid == uid else _CheckedJob(None, uid, frozenset(), None)
+    )
+
+
+def _has_changed(case: Case, job: _CheckedJob, changes: _ChangesSince) -> bool:
+    place, names = case.ref.namespace, _names_in(case)
+    return job.names != names or not names.isdisjoint(changes.names.get(place, ())) or changes.concern(place)
 
 
 def _is_due(job: _CheckedJob, now: int) -> bool:
-    return job.cause is not None and now - job.at >= AGAIN_AFTER_US
+    return job.at is None or (job.cause is not None and now - job.at >= AGAIN_AFTER_US)
 
 
 def _uid_of(case: Case) -> str:

@@ -7,8 +7,8 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.reducer import as_observed_only
 from ganger.domain.state.state import State
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.checks.told_cause import with_told_cause
-from ganger.queries.why.equal_jobs import EqualJobs
 from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
 from ganger.worker.cluster import Cluster
 
@@ -18,7 +18,7 @@ class ManyJobs:
 
     def __init__(self, cluster: Cluster, state: State, now: int) -> None:
         self._cluster, self._state, self._now = cluster, state, now
-        self._shared, self._equal = SharedCopy(cluster, state, now), EqualJobs()
+        self._shared = SharedCopy(cluster, state, now)
 
     def case_of(self, ref: Ref) -> Case:
         return Case(self._cluster, self._state, self._now, ref, shared=self._shared)
@@ -27,7 +27,7 @@ class ManyJobs:
         """The findings of a job, and the Case that they are about."""
         if case.waits_for_other_schedulers:
             return self._given_back.checked(self._given_back.case_of(case.ref))
-        return case, with_told_cause(case, self._equal.findings_of(case))
+        return case, with_told_cause(case, findings_of(case))
 
     @cached_property
     def _given_back(self) -> "ManyJobs":

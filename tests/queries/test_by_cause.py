@@ -11,7 +11,7 @@ from ganger.queries.overview import overview_at
 from ganger.queries.story.excerpt import Edge, Excerpt
 from ganger.queries.story.story import story_of
 from ganger.queries.waiting.by_cause import JobsByCause
-from ganger.queries.why.equal_jobs import EqualJobs
+from ganger.queries.why import many_jobs
 from ganger.queries.why.question import why
 from support.objects.build import group, node, pod
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made
@@ -112,11 +112,9 @@ class World:
     def __init__(self, store, monkeypatch):
         self.live, self.observer, self.checked = Live(store), Observer(), []
         self.live.cluster.append_observed([ClusterObserved(source="watch")])
-        self.by_cause, findings_of = JobsByCause(self.live.cluster), EqualJobs.findings_of
+        self.by_cause, findings_of = JobsByCause(self.live.cluster), many_jobs.findings_of
         monkeypatch.setattr(
-            EqualJobs,
-            "findings_of",
-            lambda equal, case: self.checked.append(case.ref.key) or findings_of(equal, case),
+            many_jobs, "findings_of", lambda case: self.checked.append(case.ref.key) or findings_of(case)
         )
 
     def after(self, *objects, change="ADDED", seconds=0):

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.state import State
 from ganger.queries.overview import unstarted_jobs
-from ganger.queries.why import equal_jobs
+from ganger.queries.why.checks.scheduling.no_room import NoRoom
 from ganger.queries.why.question import why_job
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, refused
@@ -48,8 +48,8 @@ def without_line(finding):
 
 
 def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):
-    calls, copy, findings_of = [], State.fork, equal_jobs.findings_of
+    calls, copy, run = [], State.fork, NoRoom.run
     monkeypatch.setattr(State, "fork", lambda state: calls.append("copy") or copy(state))
-    monkeypatch.setattr(equal_jobs, "findings_of", lambda case: calls.append("check") or findings_of(case))
+    monkeypatch.setattr(NoRoom, "run", lambda check, case: calls.append("check") or run(check, case))
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
     assert (calls.count("copy"), calls.count("check")) == (1, 2 + 3)  # the findings of `wide` name its Pod

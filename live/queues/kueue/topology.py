@@ -6,6 +6,7 @@ labels of the flavor and of all levels. Taints and selectors count only if the l
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import Final
 
 from ganger.domain.kube.node_facts import NodeFacts
@@ -55,19 +56,33 @@ class TopologyRoom:
 
     def _freed(self, question: TopologyQuestion) -> _Freed:
         """Gives back what the Pods of absent Workloads use, and takes the room of those that lack Pods."""
-        workloads, members = self._reading.objects.workloads, self._state.members
+        members = self._state.members
         gone = {question.workload.key, *question.without, *(each.key for each in question.beside)}
         freed: _Freed = {}
-        for key in workloads if question.emptied else gone:
+        for key in self._with_pods if question.emptied else gone:
             for pod in (self._state.pods[each] for each in (members[key].bound if key in members else ())):
                 amounts = {name: int(amount) for name, amount in pod.spec.shape.requests}
                 freed.setdefault(str(pod.node), Counter()).update({**amounts, PODS: 1})
-        holders = (each for key, each in workloads.items() if key not in gone and not each.finished)
+        holders = (each for each in self._holders if each.key not in gone)
         for each in () if question.emptied else (*holders, *question.beside):
             has_pods = each.key not in gone and each.key in members and members[each.key].bound
             for pods, flavor, count in () if has_pods else self._reserved(each):
                 self._place(pods, flavor, count, freed)
         return freed
+
+    @cached_property
+    def _holders(self) -> list[KueueWorkload]:
+        return [
+            each
+            for each in self._reading.objects.workloads.values()
+            if each.reservation and not each.finished
+        ]
+
+    @cached_property
+    def _with_pods(self) -> list[str]:
+        """The keys of the Workloads that have Pods on nodes."""
+        members = self._state.members
+        return [key for key in self._reading.objects.workloads if key in members and members[key].bound]
 
     def _reserved(self, workload: KueueWorkload) -> Iterator[tuple[KueuePodSet, str, int]]:
         if (held := workload.reservation) is None:

@@ -110,7 +110,7 @@ def _users_of_flavor(queued: "QueuedWorkload") -> Iterator[Phrase]:
     ]
     if pairs:
         flavor, resource = min(pairs, key=lambda pair: scarce_first(pair.resource))
-        nodes = {node.name for node in queued.nodes_of(flavor)}
+        nodes = {node.name for node in queued.queues.nodes_of(flavor)}
         yield from _users(queued.case, resource, nodes, queued.case.ref)
 
 

@@ -1,6 +1,6 @@
 """A Case: one job at one moment, as every check sees it."""
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from itertools import chain
@@ -104,6 +104,14 @@ class Case:
         if compute not in self._computed:
             self._computed[compute] = compute(self)
         return cast(T, self._computed[compute])
+
+    def once_for_all(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
+        """`once` for a result that is the same for all jobs of `state`, or for all with the same `key`."""
+        shared = self.shared
+        known = shared.computed if shared is not None and shared.is_of(self.state) else self._computed
+        if (key := compute if key is None else key) not in known:
+            known[key] = compute(self)
+        return cast(T, known[key])
 
     @cached_property
     def _computed(self) -> dict[object, object]:

@@ -110,7 +110,7 @@ class SchedulingUnit(PendingPods):
             is_left |= self.standing is Standing.GATED and self.reported.claim_gate is not None
             then = f"{self.scheduler} decides when it is tried again" if is_left else ""
             return past.analysis(kind_named(kind), self.record, next_step=then)
-        fresh = self._refusal_now()
+        fresh = self.refusal_now
         told = past.analysis(kind_named(kind), self.record, findings=fresh)
         try:
             if fresh is not None and told.attempt is not None and self.level:
@@ -123,7 +123,8 @@ class SchedulingUnit(PendingPods):
                 raise
             return replace(told, plugin_error=str(error))
 
-    def _refusal_now(self) -> GroupAttempted | None:
+    @cached_property
+    def refusal_now(self) -> GroupAttempted | None:
         """The policy `gpu` logs no refusal that only repeats, so the figures of the last one can be old."""
         entity = self.entity
         if self.state.policy is None or entity is None or entity.gate is not None:

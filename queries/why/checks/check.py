@@ -21,6 +21,10 @@ class Check(ABC):
     is_last_resort: ClassVar[bool] = False
     """Whether the check runs only if no other check finds a blocking cause."""
 
+    tells_equal_jobs_apart: ClassVar[bool] = False
+    """Whether the age of a job, or its place in a line, counts. Else equal jobs share the findings of a check
+    of the stage `scheduling`."""
+
     def applies(self, case: Case) -> bool:
         """Whether the check runs for this job. If not, the answer does not report its kinds as unread."""
         return True

@@ -1,6 +1,7 @@
 """Runs the checks of all stages on a Case."""
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -17,15 +18,15 @@ from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.queries.why.checks.queue.by_objects import passes_gang_queue
 from ganger.queries.why.checks.registry import checks_of
+from ganger.queries.why.checks.shared_checks import run_shared
 from ganger.queries.why.checks.started import has_started
 
 
 def findings_of(case: Case) -> list[Finding]:
     """What all checks find, the headline first."""
     checks = {stage: [each for each in checks_of(stage) if each.applies(case)] for stage in _stages_of(case)}
-    every = [check for some in checks.values() for check in some]
-    found = [finding for check in every if not check.is_last_resort for finding in check.run(case)]
-    for check in every:
+    found = [finding for stage, some in checks.items() for finding in _run(case, stage, some)]
+    for check in chain.from_iterable(checks.values()):
         if check.is_last_resort and not any(finding.is_blocking for finding in found):
             found += check.run(case)
     found = without_forbidden_commands(case.state, _without_useless_placement(found))
@@ -40,6 +41,13 @@ def findings_of(case: Case) -> list[Finding]:
     if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
         found = [each for each in found if each.not_judged != (QUOTA,)]
     return headline_first([*found, *unread])
+
+
+def _run(case: Case, stage: Stage, checks: Sequence[Check]) -> list[Finding]:
+    regular = [each for each in checks if not each.is_last_resort]
+    if stage is Stage.SCHEDULING:
+        return run_shared(regular, case)
+    return [finding for check in regular for finding in check.run(case)]
 
 
 def _without_useless_placement(found: Sequence[Finding]) -> Sequence[Finding]:

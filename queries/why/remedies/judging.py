@@ -100,5 +100,5 @@ def _with_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
         return remedy
     from ganger.queries.why.remedies.job_remedies import with_victims
 
-    pods = tuple(pod.key for key in keys for pod in queued.pods_of(key))
+    pods = tuple(pod.key for key in keys for pod in queued.queues.pods_of(key))
     return with_victims(after, replace(remedy, evicts=pods), list(map(queued.job_of, keys)))

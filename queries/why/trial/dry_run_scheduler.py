@@ -72,19 +72,21 @@ class Opinion(NamedTuple):
 class SharedCopy:
     """One copy of `state` on which the refusals of many entities are assumed.
 
-    A refusal takes no room, so it changes nothing for the next one.
+    A refusal takes no room, so it changes nothing for the next one. `computed` is for `Case.once_for_all`.
     """
 
     def __init__(self, cluster: Cluster, state: State, now: int) -> None:
         self.trial = Trial(cluster, state, now)
         self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
+        self.computed: dict[object, object] = {}
         self._state = state
+
+    def is_of(self, state: State) -> bool:
+        return state is self._state
 
     def takes(self, state: State, entity: Entity) -> bool:
         """Whether it is a copy of `state` on which `entity` was not refused yet."""
-        return (
-            state is self._state and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
-        )
+        return self.is_of(state) and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
 
 
 class DryRunScheduler:

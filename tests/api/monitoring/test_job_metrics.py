@@ -2,12 +2,14 @@
 
 import json
 from threading import Event
+from types import SimpleNamespace
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
 
 from ganger.api.auth.access import AccessPolicy
+from ganger.api.monitoring import low_priority
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
@@ -15,6 +17,7 @@ from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
 from ganger.live.recording.progress import RecorderProgress
 from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.queries.why.many_jobs import ManyJobs
 from ganger.store.errors import StoreUnavailable
 from support.objects.build import pod
 from support.pages.html_pages import Page
@@ -102,7 +105,7 @@ def test_the_port_without_a_token_names_namespaces_only_on_request(recorded, is_
 
 
 def test_without_the_store_the_figures_stay_and_show_their_age(recorded, monkeypatch, caplog):
-    def gone(_):
+    def gone(*_):
         raise StoreUnavailable("the store x cannot be reached")
 
     before = recorded.client.get("/metrics")
@@ -117,7 +120,7 @@ def test_without_the_store_the_figures_stay_and_show_their_age(recorded, monkeyp
 
 def test_a_scrape_does_not_wait_for_a_slow_check_or_start_another_too_soon(recorded, monkeypatch):
     jobs, checks = JobMetrics([recorded.served.cluster]), []
-    monkeypatch.setattr(JobsByCause, "current", lambda _: checks.append(go.wait()) or [])
+    monkeypatch.setattr(JobsByCause, "current", lambda *_: checks.append(go.wait()) or [])
     client, go = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs)), Event()
     jobs.patience_s, jobs.pause = 0, 1e9
     assert not any(_values(client.get("/metrics"), "checked_timestamp_seconds").values())
@@ -126,6 +129,47 @@ def test_a_scrape_does_not_wait_for_a_slow_check_or_start_another_too_soon(recor
     for _ in range(3):
         assert _values(client.get("/metrics"), "checked_timestamp_seconds")[()] > 0
     assert checks == [True]
+
+
+def test_a_scrape_during_a_check_counts_the_jobs_that_it_leaves_out(recorded, monkeypatch):
+    checked, is_at_third, go, check = [], Event(), Event(), ManyJobs.checked
+
+    def slow_at_third(many, case):
+        checked.append(case.ref)
+        if len(checked) == 3:
+            is_at_third.set()
+            go.wait()
+        return check(many, case)
+
+    monkeypatch.setattr(ManyJobs, "checked", slow_at_third)
+    jobs = JobMetrics([recorded.served.cluster])
+    client, jobs.patience_s = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs)), 0
+    client.get("/metrics")
+    assert is_at_third.wait(60)
+    during, jobs.patience_s = client.get("/metrics"), 60
+    go.set()
+    after = client.get("/metrics")
+    counts = [
+        (*_values(each, "jobs").values(), _values(each, "unchecked_jobs")[()]) for each in (during, after)
+    ]
+    assert counts == [(2, 1), (3, 0)]
+
+
+@pytest.mark.parametrize(("others_s", "sleeps"), [(0.0, 0), (0.001, 5)])
+def test_a_check_sleeps_only_while_other_threads_work(others_s, sleeps, monkeypatch):
+    clock = SimpleNamespace(now=0.0, others=0.0, slept=[])
+    times = SimpleNamespace(
+        monotonic=lambda: clock.now,
+        process_time=lambda: clock.others,
+        thread_time=float,
+        sleep=clock.slept.append,
+    )
+    monkeypatch.setattr(low_priority, "time", times)
+    priority = low_priority.LowPriority()
+    for _ in range(10):
+        clock.now, clock.others = clock.now + 0.0015, clock.others + others_s
+        priority.give_way()
+    assert len(clock.slept) == sleeps
 
 
 def test_a_simulated_cluster_has_no_such_metrics(api):

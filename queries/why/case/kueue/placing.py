@@ -31,7 +31,7 @@ def narrowing_flavors(queued: QueuedWorkload) -> list[str]:
     """Those of its flavors that not all nodes have."""
     every = len(list(queued.case.state.nodes.names()))
     names = sorted({name for each in flavors_of(queued).values() for name in each})
-    return [name for name in names if len(queued.nodes_of(name)) < every]
+    return [name for name in names if len(queued.queues.nodes_of(name)) < every]
 
 
 def changes_room(queued: QueuedWorkload) -> bool:
@@ -87,5 +87,5 @@ def as_admitted(queued: QueuedWorkload) -> Case:
 
 
 def _deletions(queued: QueuedWorkload) -> Iterator[PodDeleted]:
-    pods = {pod.key: pod for each in queued.admission.victims for pod in queued.pods_of(each.workload)}
+    pods = {pod.key: pod for each in queued.admission.victims for pod in queued.queues.pods_of(each.workload)}
     return (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods.values())

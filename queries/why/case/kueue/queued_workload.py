@@ -9,26 +9,19 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Ref, few_of
-from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.quota.admission import admit
 from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade, Settlement
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
 from ganger.domain.quota.settle import settle
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.reader import JobPart
-from ganger.live.jobs.viewing import view_of
-from ganger.live.observing.memberships import also_called
 from ganger.live.queues.kueue.job_workloads import workload_of
-from ganger.live.queues.kueue.reading import kueue_reading, quota_objects
+from ganger.live.queues.kueue.reading import kueue_reading
 from ganger.live.queues.kueue.topology import TopologyRoom
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.lookup.jobs import job_of
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.live.read_kinds.kueue import WORKLOAD_PRIORITY_CLASS
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.queues_now import QueuesNow
 from ganger.queries.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
 
 _RETRY_US: Final = 11 * SECOND
@@ -37,25 +30,29 @@ _RETRY_US: Final = 11 * SECOND
 
 @dataclass(frozen=True)
 class QueuedWorkload:
-    """`workload` among `objects`. It is the one that Kueue would make if the job has none yet."""
+    """`workload` among `queues`. It is the one that Kueue would make if the job has none yet."""
 
     case: Case
-    objects: QuotaObjects
+    queues: QueuesNow
     workload: KueueWorkload
     stops: tuple[QueueStop, ...]
-    """Those that the model cannot see in `objects`."""
+    """Those that the model cannot see in their objects."""
 
-    @cached_property
+    @property
+    def objects(self) -> QuotaObjects:
+        return self.queues.objects
+
+    @property
     def room(self) -> TopologyRoom:
-        return TopologyRoom(self.case.state)
+        return self.queues.room
 
-    @cached_property
+    @property
     def tree(self) -> QuotaTree:
-        return QuotaTree(self.objects)
+        return self.queues.tree
 
     @cached_property
     def admission(self) -> Admission:
-        found = self._admit(self.workload)
+        found = self.queues.admissions.of(self.workload)
         if not self.stops or (self.workload.reservation and found.outcome == "admitted"):
             return found
         stops = (*self.stops, *found.stops)
@@ -78,10 +75,8 @@ class QueuedWorkload:
         """Whether the Workload would get quota with these fields."""
         if not self.wants_remedies:
             return False
-        return self._admit(replace(self.workload, **changed)).outcome in ("admitted", "preempts")
-
-    def _admit(self, workload: KueueWorkload) -> Admission:
-        return admit(self.objects, workload, self.room.fits, tree=self.tree)
+        found = self.queues.admissions.of(replace(self.workload, **changed))
+        return found.outcome in ("admitted", "preempts")
 
     @property
     def wants_remedies(self) -> bool:
@@ -133,24 +128,13 @@ class QueuedWorkload:
         if self.queue is None or (said := self.said) is None:
             return False
         since = max(said.since, self.case.now - _RETRY_US) // SECOND * SECOND
-        for key, other in self.objects.workloads.items():
-            if (other.finished or other.evicted) and self.shares_quota_with(other):
-                manifest = object_of(self.case.state, KUEUE_WORKLOAD, key) or {}
-                ended = condition_of(manifest, "Finished" if other.finished else "QuotaReserved")
-                if "lastTransitionTime" in ended and self._time_of(ended) >= since:
-                    return True
-        return False
+        last = self.queues.last_returns.get(self.queues.root_of(self.queue))
+        return last is not None and last >= since
 
     def shares_quota_with(self, other: KueueWorkload) -> bool:
         """Whether `other` is in the same ClusterQueue, or in the same tree of cohorts."""
         own, theirs = self.queue, queue_of(self.objects, other)
-        return bool(own and theirs and self.tree.path(own.node)[-1] == self.tree.path(theirs.node)[-1])
-
-    def nodes_of(self, flavor: str) -> list[NodeFacts]:
-        """The nodes with the nodeLabels of `flavor`."""
-        nodes, known = self.case.state.nodes, self.objects.flavors.get(flavor)
-        labels = {} if known is None else known.node_labels
-        return [each for each in map(nodes.facts, nodes.names()) if labels.items() <= each.labels.items()]
+        return bool(own and theirs and self.queues.root_of(own) == self.queues.root_of(theirs))
 
     @property
     def is_waiting(self) -> bool:
@@ -226,13 +210,18 @@ class QueuedWorkload:
     def holders(self, short: ResourceGrade) -> list[KueueWorkload]:
         """Those in its own queue, and in queues that borrow under the same limit. The largest come first."""
         assert self.queue is not None
-        tree, own, pair = self.tree, self.queue.node, short.pair
-        queues = tree.queues(short.limit.node if short.limit else own)
-        near = [each for each in queues if each == own or tree.borrowed(each, pair)]
-        found = [one for each in near for one in tree.holders(each, pair)]
-        found = found or [one for each in queues for one in tree.holders(each, pair)]
-        others = (each for each in found if each.key not in (self.workload.key, self.workload.replaces))
-        return sorted(others, key=lambda each: -each.reservation.usage[pair] if each.reservation else 0)
+        found = self.queues.holders(
+            self.queue, short.pair, short.limit.node if short.limit else self.queue.node
+        )
+        return [each for each in found if each.key not in self.own_holders]
+
+    @cached_property
+    def own_holders(self) -> tuple[str, ...]:
+        """The keys of those that hold quota for its own job: itself, and the slice that it replaces."""
+        stored = (
+            self.objects.workloads.get(key or "") for key in (self.workload.key, self.workload.replaces)
+        )
+        return tuple(each.key for each in stored if each and each.reservation)
 
     @property
     def victims(self) -> list[Ref]:
@@ -240,28 +229,11 @@ class QueuedWorkload:
         return [self.job_of(each.workload) for each in self.admission.victims]
 
     def job_of(self, key: str) -> Ref:
-        """The job of a Workload, or else the Workload."""
-        group = self._group_of(key)
-        ref = None if group is None else job_of(self.case.cluster, self.case.state, group)
-        return (
-            Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}") if ref is None or ref.kind in SCHEDULED_KINDS else ref
-        )
+        return self.queues.job_of(key)
 
     def few_jobs(self, keys: Sequence[str]) -> Phrase:
         """The jobs of the first few Workloads, and how many more there are. Only these are looked up."""
         return few_of((self.job_of(key),) if n < MOST_SHOWN else () for n, key in enumerate(keys))
-
-    def pods_of(self, key: str) -> tuple[Pod, ...]:
-        if (group := self._group_of(key)) is None:
-            return ()
-        case = self.case
-        makers = Makers.of(case.cluster, case.manifests_at, case.forked_at)
-        return view_of(case.state, case.manifests_at, job_of(case.cluster, case.state, group), makers).pods
-
-    def _group_of(self, key: str) -> Group | None:
-        groups = self.case.state.groups
-        group = groups.get(also_called(key, "Kueue")) or groups.get(key)
-        return group if group is not None and group.foreign else None
 
 
 def read_workload(case: Case) -> QueuedWorkload | None:
@@ -271,4 +243,4 @@ def read_workload(case: Case) -> QueuedWorkload | None:
     facts = case.job.parts[0].facts if case.job.parts else None
     if facts is not None and facts.has_ended:
         return None
-    return QueuedWorkload(case, quota_objects(case.state, case.now), found.workload, found.stops)
+    return QueuedWorkload(case, case.once_for_all(QueuesNow), found.workload, found.stops)

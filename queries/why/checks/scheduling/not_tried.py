@@ -9,6 +9,7 @@ from ganger.domain.explaining.next_try import missing_below, next_step_of
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import named
+from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.live.advising.same_cause import causes_in
 from ganger.queries.why.case.case import Case
@@ -46,7 +47,8 @@ class NotTried(Check):
         elif unit.standing is Standing.DONE and not case.job.parts and not case.job.pods:
             yield from _without_pods(case, unit)
         elif unit.standing is Standing.NOT_ADMITTED and unit.group is not None:
-            quorum = unit.logged.quorum
+            is_empty = unit.group.kind == POD_GROUP and not case.state.members_of(unit.group.key).created
+            quorum = None if is_empty else unit.logged.quorum
             if quorum is not None and quorum.created and missing_below(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
                 found = _finding(unit, "minimum", ("it has too few Pods",), (exist,))

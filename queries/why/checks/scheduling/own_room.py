@@ -1,9 +1,10 @@
 """Under the policy `gpu`: the room that is held or kept for the job itself, or why it holds none."""
 
 from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.domain.findings.phrase import Listed, Phrase, few_of
+from ganger.domain.findings.phrase import Listed, Phrase, Ref, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.times import rfc3339
@@ -18,6 +19,7 @@ from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.equal_jobs import first_equal
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts
 from ganger.queries.why.checks.scheduling.empty_nodes import never_fits
@@ -35,6 +37,7 @@ from ganger.queries.why.checks.scheduling.kept_off import (
 
 class OwnRoom(Check):
     codes = ("scheduling.holdsNodes", "scheduling.roomKept", "scheduling.holdsLater")
+    tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
         state = case.state
@@ -94,29 +97,49 @@ def _holds(case: Case, own: Reservation) -> Finding:
 
 
 def _holds_later(case: Case) -> Iterator[Finding]:
-    """Only of a gang for which empty nodes would have room."""
-    state, entity = case.state, refused_entity(case)
-    if state.policy is None or state.policy.hold_after_us is None or entity is None:
+    """Only why it holds no nodes depends on the age of a job. The rest is the same for equal jobs."""
+    first, unit = first_equal(case), case.unit
+    if first.once(_need_for_hold) is None or unit is None or (entity := unit.entity) is None:
         return
-    root, pods = state.group_of(entity.name), list(state.pending_of(entity))
-    if root is not None and state.has_minimum(root):
-        return
-    pods = with_stand_ins(state, root, pods)
-    needed = 1 if root is None or root.kind != "PodGroup" else root.min_count
-    needed = min(needed, len(pods))
-    if FreeRoom(state, is_empty=True).places(pods) < needed:
-        return
-    if root is not None and never_fits(state, list(state.pending_of(entity)), root):
-        return
-    found = why_no_hold(state, entity, case.now)
-    if has_unlogged_holds(case) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
+    found = why_no_hold(case.state, entity, case.now)
+    if has_unlogged_holds(first) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
         yield _finding("holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
     elif found is not None:
         clauses = list(_why_not(case, entity, found))
-        if found.reason is NoHoldReason.NEVER_FITS and (lasting := _lasting_pods(case, entity, pods, needed)):
-            owners = few_of((each,) for each in jobs_of(case, lasting))
+        if found.reason is NoHoldReason.NEVER_FITS and (lasting := first.once(_lasting_jobs)):
+            owners = few_of((each,) for each in lasting)
             clauses = [("it needs the capacity of Pods that do not end by themselves: ", *owners)]
         yield _finding("holdsLater", "no nodes are reserved for it", *clauses)
+
+
+class _Need(NamedTuple):
+    """A refused `entity` needs nodes for `needed` of its `pods`."""
+
+    entity: Entity
+    pods: Sequence[Pod]
+    needed: int
+
+
+def _need_for_hold(case: Case) -> _Need | None:
+    """None unless the job is a gang below its minimum, for which empty nodes would have room."""
+    state, entity = case.state, refused_entity(case)
+    if state.policy is None or state.policy.hold_after_us is None or entity is None:
+        return None
+    root, pods = state.group_of(entity.name), list(state.pending_of(entity))
+    if root is not None and state.has_minimum(root):
+        return None
+    pods = with_stand_ins(state, root, pods)
+    needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(pods))
+    if FreeRoom(state, is_empty=True).places(pods) < needed:
+        return None
+    if root is not None and never_fits(state, list(state.pending_of(entity)), root):
+        return None
+    return _Need(entity, pods, needed)
+
+
+def _lasting_jobs(case: Case) -> list[Ref]:
+    need = case.once(_need_for_hold)
+    return [] if need is None else jobs_of(case, _lasting_pods(case, *need))
 
 
 def _lasting_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) -> list[Pod]:

@@ -35,6 +35,7 @@ _WITHOUT_OPERATOR: Final = ("v1", "apps/v1", "batch/v1")
 
 class UnservedScheduler(Check):
     codes = ("scheduling.noScheduler",)
+    tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
         told: set[str] = set()

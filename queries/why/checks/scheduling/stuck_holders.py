@@ -32,13 +32,14 @@ class StuckHolders(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         state, logged = case.state, case.state.gpu.setbacks.stuck
-        if (state.observed is None and not logged) or case.forked_at is not None or case.placement is None:
+        if (state.observed is None and not logged) or case.forked_at is not None:
+            return
+        if not (stuck := case.once_for_all(_overdue)) or case.placement is None:
             return
         if (cause := case.placement.cause) is None or cause.kind not in _OF_NODES:
             return
         if cause.kind is not CauseKind.RESOURCES and not logged:
             return
-        stuck = [pod for pod in _leaving(state) if is_overdue(state, pod, case.now)]
         if not (holders := _in_the_way(case, stuck)):
             return
         who = number_of(len(holders), "a Pod that is", "Pods that are")
@@ -52,6 +53,10 @@ class StuckHolders(Check):
             resource=cause.resource,
             is_used_by_others=bool(logged) and fits_alone(case, case.once(avoided_by)),
         )
+
+
+def _overdue(case: Case) -> list[Pod]:
+    return [pod for pod in _leaving(case.state) if is_overdue(case.state, pod, case.now)]
 
 
 def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:

@@ -101,7 +101,7 @@ def waiting_for(queued: QueuedWorkload, workloads: Sequence[KueueWorkload]) -> R
     """Wait until `workloads` have ended. On the copy, they and their Pods are gone."""
     edits: list[Edit] = []
     for each in workloads:
-        edits += (DeleteObject(POD.name, pod.key) for pod in queued.pods_of(each.key))
+        edits += (DeleteObject(POD.name, pod.key) for pod in queued.queues.pods_of(each.key))
         edits.append(DeleteObject(KUEUE_WORKLOAD.name, each.key))
     jobs = [queued.job_of(each.key) for each in workloads]
     return Remedy(

@@ -50,7 +50,7 @@ class QueueLimitsCheck(Check):
         if queued.wants_remedies and not found.ahead:
             clauses[1:1] = jobs_ahead(queued, queue)  # a short answer cuts the last clauses
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
-        clauses += (clause for each in rules if (clause := _why_kept(queued, queue, each)))
+        clauses += filter(None, (_shared_why_kept(queued, queue, each) for each in rules))
         remedies: Sequence[Remedy] = (
             list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else ()
         )
@@ -96,14 +96,15 @@ def _of_flavor(
         unit = f" {each.pair.resource}" if len(short) > 1 else ""  # the clause before is of another resource
         yield from _limit(queued, queue, each, unit)
         if each.request <= each.most:
-            yield from _holders(queued, queue, each, unit)
+            yield from _shared_holders(queued, queue, each, unit)
         yield from _too_few_nodes(queued, each, unit)
 
 
 def _too_few_nodes(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
     """More quota is not enough if the flavor has nodes, and all of them together are too small."""
     flavor, resource = short.pair
-    has = sum(int(node.allocatable.get(resource, 0)) for node in queued.nodes_of(flavor))
+    amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of(flavor))
+    has = queued.case.once_for_all(lambda _: sum(amounts), (_too_few_nodes, short.pair))
     if 0 < has < short.request:
         yield (f"the nodes of flavor {flavor} have only {readable(resource, has)}{unit} in all",)
 
@@ -144,6 +145,14 @@ def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, un
             yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}{unit}",)
 
 
+def _shared_holders(
+    queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
+) -> tuple[Phrase, ...]:
+    """They do not depend on how much the job asks for."""
+    alike = _holders, queue.name, short.pair, short.limit and short.limit.node, unit, queued.own_holders
+    return queued.case.once_for_all(lambda _: tuple(_holders(queued, queue, short, unit)), alike)
+
+
 def _holders(
     queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
 ) -> Iterator[Phrase]:
@@ -171,7 +180,7 @@ def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: st
     held = holder.reservation
     assert held is not None
     text = f" uses {readable(pair.resource, held.usage[pair])}{unit} (since {rfc3339(held.since_us)})"
-    pods = [pod for pod in queued.pods_of(holder.key) if not pod.terminal]
+    pods = [pod for pod in queued.queues.pods_of(holder.key) if not pod.terminal]
     if holder.evicted:
         text += ", and is being evicted"
     elif pending := [name for name, state in holder.checks.items() if state != "Ready"]:
@@ -179,6 +188,11 @@ def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: st
     elif pods and not any(pod.phase == "Running" for pod in pods):
         text += ", but none of its Pods runs"
     return queued.job_of(holder.key), text
+
+
+def _shared_why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> Phrase:
+    alike = _why_kept, queue.name, queued.workload.priority, kept
+    return queued.case.once_for_all(lambda _: _why_kept(queued, queue, kept), alike)
 
 
 def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> Phrase:

@@ -1,0 +1,30 @@
+"""Lets a thread give way to the others of its process. Python has no priorities for its global lock."""
+
+import time
+from typing import Final
+
+_SLICE_S: Final = 0.002
+_PAUSE_S: Final = 0.018
+_BUSY_SHARE: Final = 0.05
+"""The other threads count as busy if they have used this share of a core since the last look."""
+
+
+class LowPriority:
+    """For the thread that makes it. While the other threads are busy, it gets a tenth of the time."""
+
+    def __init__(self) -> None:
+        self._looked_at, self._others_s = time.monotonic(), _cpu_of_others_s()
+        self._slice_ends = self._looked_at + _SLICE_S
+
+    def give_way(self) -> None:
+        """Call this between small steps of work. It sleeps if other threads have work."""
+        if (now := time.monotonic()) < self._slice_ends:
+            return
+        others_s = _cpu_of_others_s()
+        if others_s - self._others_s > _BUSY_SHARE * (now - self._looked_at):
+            time.sleep(_PAUSE_S)
+        self._looked_at, self._others_s, self._slice_ends = now, others_s, time.monotonic() + _SLICE_S
+
+
+def _cpu_of_others_s() -> float:
+    return time.process_time() - time.thread_time()

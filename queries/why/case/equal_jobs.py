@@ -1,0 +1,144 @@
+"""Jobs that ask for the same and find no room. Among all jobs of a State, their refusal is analysed once.
+
+A long queue has few sizes of job, and the analysis of a refusal reads all nodes. Two jobs are equal if all
+their Pods exist and wait, and if neither the scheduler nor a check of the stage `scheduling` can tell them
+apart. Their names and ages may differ.
+"""
+
+from collections.abc import Hashable
+from typing import Final
+
+import msgspec
+from msgspec.structs import astuple, replace
+
+from ganger.domain.kube.kinds import POD_GROUP, kind_named
+from ganger.domain.log.events import GroupAttempted
+from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
+from ganger.domain.scheduling.gpu.reservations import for_others, reservations
+from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.objects import Condition, Group, Pod
+from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.live.advising.scheduler_verdicts import is_labelled
+from ganger.live.advising.unread_objects import is_list
+from ganger.queries.past.past_cluster import PastCluster
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+
+_MOST_KEPT: Final = 500
+"""Of so many kinds of job, the first Case is kept. Each has its whole analysis."""
+
+
+def first_equal(case: Case) -> Case:
+    """The first Case of an equal job that is refused; else `case` itself."""
+    return case.once(_earlier_equal) or case
+
+
+def _earlier_equal(case: Case) -> Case | None:
+    unit = case.unit
+    if case.shared is None or unit is None or unit.entity is None or _is_special(case, unit):
+        return None
+    likeness = _likeness(case, unit)
+    if not unit.is_logged:
+        first = _first_with(case, (likeness, _as_reported(case, unit)))
+    elif (own := _as_queued(case, unit.entity)) is None:
+        return None
+    else:
+        first = _first_as_logged(case, unit, (likeness, own))
+    is_refused = first is not case and first.unit is not None and first.unit.standing is Standing.REFUSED
+    return first if is_refused else None
+
+
+def _first_with(case: Case, likeness: Hashable) -> Case:
+    firsts = case.once_for_all(_no_cases)
+    if likeness not in firsts and len(firsts) == _MOST_KEPT:
+        del firsts[next(iter(firsts))]
+    return firsts.setdefault(likeness, case)
+
+
+def _no_cases(_: Case) -> dict[Hashable, Case]:
+    return {}
+
+
+def _is_special(case: Case, unit: SchedulingUnit) -> bool:
+    job, state, group = case.job, case.state, unit.group
+    assert unit.entity is not None
+    if job.missing or len(unit.pods) != len(job.pods) or unit.entity.gate or state.has_claims(job.pods):
+        return True
+    if any(pod.nominated or pod.deletion or was_refused(pod) or case.said(pod.uid) for pod in job.pods):
+        return True
+    if queued_workload(case) is not None:
+        return True
+    if group is None:
+        return bool(job.groups)
+    if group.kind != POD_GROUP.name or group.parent or group.followers or group.task_minimums:
+        return True
+    return job.groups != (group,) or (group.foreign and not is_labelled(unit.trial, group))
+
+
+def _likeness(case: Case, unit: SchedulingUnit) -> Hashable:
+    job, state = case.job, case.state
+    assert unit.entity is not None
+    return (
+        tuple(_of_pod(pod, has_terms=state.has_terms) for pod in unit.pods),
+        unit.group and _of_group(unit.group),
+        (case.ref.kind, job.wanted, job.needed, *((part.ref.kind, part.problem) for part in job.parts)),
+        not is_list(state) and state.queue.awake(unit.entity),
+    )
+
+
+def _of_pod(pod: Pod, *, has_terms: bool) -> Hashable:
+    """Images only change scores. Labels count only where Pods have rules about each other."""
+    spec = pod.spec
+    peer = spec.peer if has_terms or spec.peer.terms or spec.shape.spread else None
+    asked = replace(spec.shape, images=()), peer, spec.priority, spec.preemption_policy, spec.scheduler
+    return asked, spec.ends, replace(pod.exceptions, wait=None), _of_condition(pod.condition)
+
+
+def _of_group(group: Group) -> Hashable:
+    identity = {"key": "", "kept_uid": "", "arrival": 0, "manifest": 0, "revision": 0, "created_us": 0}
+    return astuple(replace(group, **identity, condition=None)), _of_condition(group.condition)
+
+
+def _of_condition(condition: Condition | None) -> Hashable:
+    return condition and (condition.status, condition.reason)
+
+
+def _as_reported(case: Case, unit: SchedulingUnit) -> Hashable:
+    """What another scheduler has said of it."""
+    reported, shared = unit.reported, case.shared
+    assert shared is not None
+    refusal = reported.refusal
+    return refusal and (reported.message, frozenset(reported.messages), refusal.at < shared.newest_node_us)
+
+
+def _as_queued(case: Case, entity: Entity) -> Hashable:
+    """How ganger's own scheduler treats `entity`; None if it has no refusal, or a history of its own."""
+    state, name = case.state, entity.name
+    if entity.verdict is not LastOutcome.REJECTED or entity.is_short or refusals_of(state, entity):
+        return None
+    if any(name in each for each in (state.gpu.setbacks.preemptions, state.gpu.vacancies)):
+        return None
+    if any(name in each.entities for each in reservations(state, case.now)):
+        return None
+    kept_off = tuple(each.entity for each in for_others(state, entity, case.now))
+    return entity.namespace, entity.priority, kept_off
+
+
+def _first_as_logged(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
+    """The findings of its last attempt count, unless a new attempt takes their place."""
+    record = unit.record
+    kind = kind_named(record.subject.partition("/")[0])
+    if (logged := PastCluster(case.cluster, case.state, case.now).attempt(kind, record)) is None:
+        return case
+    first = _first_with(case, (likeness, logged.attempt.scheduler))
+    if first.unit is not None and first.unit.refusal_now is not None:
+        return first
+    return _first_with(case, (likeness, logged.attempt.scheduler, _without_names(logged.findings)))
+
+
+def _without_names(found: GroupAttempted) -> bytes:
+    groups = [replace(each, group="") for each in found.groups]
+    shapes = [(replace(each, pods=(), group=None), len(each.pods)) for each in found.shapes]
+    rest = found.outcome, found.fault, found.lean, found.preemption, found.victims, len(found.skipped)
+    return msgspec.msgpack.encode((groups, shapes, rest))
