@@ -37,15 +37,17 @@ ReadObjects: TypeAlias = dict[str, dict[str, ReadObject]]
 """By kind, such as `Job.batch`, and by key. A kind stays when its last object goes: it was read."""
 
 
-def put_object(objects: ReadObjects, seen: ObjectObserved, position: int) -> None:
-    """Add or replace an object. With another uid it is a new one."""
+def put_object(objects: ReadObjects, seen: ObjectObserved, position: int) -> ReadObject | None:
+    """Add or replace an object, and return what it replaces. With another uid it is a new one."""
     of_kind = objects.setdefault(seen.kind, {})
     known = of_kind.get(seen.key)
     arrival = known.arrival if known is not None and known.uid == seen.uid else position
     of_kind[seen.key] = ReadObject(seen.key, seen.uid, arrival, position, bytes(seen.object))
+    return known
 
 
-def drop_object(objects: ReadObjects, gone: ObjectGone) -> None:
-    """Raises CorruptLog if the object is not there."""
-    if objects.get(gone.kind, {}).pop(gone.key, None) is None:
+def drop_object(objects: ReadObjects, gone: ObjectGone) -> ReadObject:
+    """Remove an object, and return it. Raises CorruptLog if it is not there."""
+    if (known := objects.get(gone.kind, {}).pop(gone.key, None)) is None:
         raise CorruptLog(f"{gone.kind} {gone.key} does not exist")
+    return known

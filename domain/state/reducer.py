@@ -747,6 +747,14 @@ def _not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> Non
     """A gap changes nothing; answers read it from the log."""
 
 
+def _object_observed(state: State, seen: ev.ObjectObserved, position: int, _: int) -> None:
+    state.note_read_object(seen.kind, seen.key, put_object(state.read_objects, seen, position))
+
+
+def _object_gone(state: State, gone: ev.ObjectGone, _position: int, _: int) -> None:
+    state.note_read_object(gone.kind, gone.key, drop_object(state.read_objects, gone))
+
+
 def _kind_listed(state: State, listed: ev.KindListed, position: int, _: int) -> None:
     state.listed.add((listed.kind, listed.namespace))
 
@@ -950,8 +958,8 @@ REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
     ev.NotUnderstood: _not_understood,
     ev.NotWatched: _not_watched,
     ev.KindListed: _kind_listed,
-    ev.ObjectObserved: lambda state, seen, position, _: put_object(state.read_objects, seen, position),
-    ev.ObjectGone: lambda state, gone, _position, _: drop_object(state.read_objects, gone),
+    ev.ObjectObserved: _object_observed,
+    ev.ObjectGone: _object_gone,
 }
 """The reducer of each type of event, called with State, payload, position and time. A test checks that none
 is missing."""

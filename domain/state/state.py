@@ -56,9 +56,10 @@ from ganger.domain.state.objects import (
     without,
 )
 from ganger.domain.state.queue import Entity, Lane, Queue
-from ganger.domain.state.read_objects import ReadObjects
+from ganger.domain.state.read_objects import ReadObject, ReadObjects
 from ganger.domain.state.snapshots.columns import PodColumns, combinations, grouped_by
 from ganger.domain.state.stored_manifests import Specs
+from ganger.domain.state.time_limits import TimeLimits
 from ganger.domain.volumes.objects import VolumeObjects
 
 _T = TypeVar("_T")
@@ -116,6 +117,7 @@ class State:
         """Pods that have their node, and wait for their volumes or devices before they are bound."""
         self.own_pods: set[str] | None = None
         """The keys of the Pods whose records no fork shares; None if no record is shared."""
+        self._time_limits: TimeLimits | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
     def remembered(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
@@ -134,6 +136,17 @@ class State:
     @property
     def residents(self) -> Residents:
         return self.gpu.residents(self.pods.values())
+
+    @property
+    def time_limits(self) -> TimeLimits:
+        if self._time_limits is None:
+            self._time_limits = TimeLimits(self.read_objects)
+        return self._time_limits
+
+    def note_read_object(self, kind: str, key: str, before: ReadObject | None) -> None:
+        """Call this after an object in `read_objects` has come, changed or gone."""
+        if self._time_limits is not None:
+            self._time_limits.note(kind, key, before, self.read_objects[kind].get(key))
 
     def follow(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""
@@ -683,7 +696,7 @@ class State:
         other.group_priorities = self.group_priorities.copy()
         other.deleting_groups, other.assumed = self.deleting_groups.copy(), self.assumed.copy()
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
-        other._remembered = {}
+        other._remembered, other._time_limits = {}, None
         return other
 
     def copy(self) -> "State":

@@ -3,9 +3,11 @@
 from io import BytesIO
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.state.deadlines import deadline_of, latest_end
+from ganger.domain.state.deadlines import deadline_of, latest_end, limits_revision
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.planning.recorded_load import load_of_store
@@ -89,3 +91,32 @@ def test_a_plan_gives_a_pod_the_deadline_of_its_job(sqlite_store):
     world = Scheduled()
     world.see(admitted(900), member(500, started=30), batch_job(100))
     assert limits_of(load_of_store(stored(world, sqlite_store), None, None)) == [("default", 100)]
+
+
+LIMITS = st.sampled_from([None, 100, 200])
+OBJECTS = st.builds(batch_job, LIMITS, st.sampled_from([None, 10, 50]), suspend=st.booleans()) | st.builds(
+    admitted, LIMITS, st.sampled_from(["True", "False"])
+)
+
+
+@given(st.lists(st.tuples(OBJECTS, st.sampled_from(["MODIFIED", "MODIFIED", "DELETED"])), max_size=6))
+def test_followed_limits_equal_those_that_are_read_anew(changes):
+    world = Scheduled()
+    world.see(member())
+    for manifest, change in changes:
+        fork, revision = world.state.fork(), limits_revision(world.state)
+        before = deadline_of(world.state, world.pod("x-0"), START)
+        world.see(manifest, change=change)
+        after = deadline_of(world.state, world.pod("x-0"), START)
+        anew = decode_state(encode_state(world.state))
+        assert after == deadline_of(anew, anew.pods["default/x-0"], START)
+        assert after == before or limits_revision(world.state) != revision
+        assert deadline_of(fork, fork.pods["default/x-0"], START) == before
+
+
+def test_a_change_that_leaves_the_limit_keeps_the_revision():
+    world = Scheduled()
+    world.see(batch_job(100))
+    revision = limits_revision(world.state)
+    world.see(batch_job(100, parallelism=3))
+    assert limits_revision(world.state) == revision
