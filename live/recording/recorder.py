@@ -130,7 +130,7 @@ class Recorder:
         decided_on = filter(is_decided_on, map(Scope.of, self._collections))
         self._awaited = frozenset(() if hook is None else decided_on)
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted | self._awaited)
-        self._sorter = Sorter()
+        self._sorter = Sorter(hurries_pods=hook is not None)
         self._reflectors = Reflectors(
             client,
             namespaces,

@@ -4,9 +4,13 @@ Each kind has a connection of its own, so a Pod can arrive before the Node that 
 share one etcd, and with it one sequence of versions. A change is held until every watch has shown a version
 that reaches it. A quiet watch shows none, so a change is also released after HOLD_S, with all older ones.
 
+For a scheduler, a new Pod goes early if it and all older changes have what they depend on (`dependencies`).
+It overtakes no change that has arrived.
+
 The order across kinds is a help, not a promise: the fold accepts any. The order within a watch is kept.
 """
 
+import math
 import time
 from bisect import bisect_right
 from collections.abc import Callable
@@ -17,6 +21,7 @@ from typing import Final
 import msgspec
 
 from ganger.live.api_server.watches import number_of_version
+from ganger.live.http_client.bursts import PAUSE_S
 from ganger.live.recording.arrivals import (
     Arrival,
     Changed,
@@ -26,8 +31,11 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
+from ganger.live.recording.dependencies import JOBS, DependsOn, depends_on, is_job_kind, is_new_pod
 
 HOLD_S: Final = 0.2
+SHORT_HOLD_S: Final = PAUSE_S + 0.01
+"""For a Pod that goes early. An older change may lie in the socket of a reader that pauses."""
 TICK_S: Final = 0.05
 """How long `take` collects arrivals, so that many share one commit."""
 MOST_BYTES: Final = 8 << 20
@@ -42,13 +50,16 @@ class _Held(msgspec.Struct, frozen=True, gc=False):
     since_s: float
     size: int
     arrival: Arrival
+    depends_on: DependsOn = DependsOn.NOTHING
+    is_hurried: bool = False
 
 
 class Sorter:
     """A bounded queue from many threads to one. `now_s` is a steady clock."""
 
-    def __init__(self, now_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, now_s: Callable[[], float] = time.monotonic, *, hurries_pods: bool = False) -> None:
         self._now_s = now_s
+        self._hurries_pods = hurries_pods
         self._lock = Lock()
         self._changed = Condition(self._lock)
         self._held: list[_Held] = []
@@ -60,21 +71,26 @@ class Sorter:
 
     def put(self, arrival: Arrival) -> None:
         """Add an arrival; waits while the sorter is full. After `close` it is dropped."""
+        depends, is_hurried = DependsOn.NOTHING, False
+        if self._hurries_pods and isinstance(arrival, Changed):
+            depends, is_hurried = depends_on(arrival), is_new_pod(arrival)
         with self._lock:
             while self._is_full() and _may_wait(arrival) and not self._closed:
                 self._changed.wait()
             if self._closed:
                 return
-            self._add(arrival)
+            self._add(arrival, depends, is_hurried=is_hurried)
             if self._is_full():
                 self._changed.notify_all()
 
     def take(self, wait_s: float = TICK_S) -> tuple[list[Arrival], dict[str, float]]:
         """What is due after `wait_s`, in order, and by resource since when the oldest of it has waited.
 
-        Everything is due at once if the sorter is full or closed.
+        Everything is due at once if the sorter is full or closed. A Pod that goes early ends the wait.
         """
         with self._changed:
+            if early := self._early_pods():
+                wait_s = min(wait_s, early[0].since_s + SHORT_HOLD_S - self._now_s())
             self._changed.wait_for(lambda: self._is_full() or self._closed or self._is_woken, wait_s)
             self._is_woken = False
             if self._is_full() or self._closed:
@@ -83,6 +99,9 @@ class Sorter:
                 old = self._now_s() - HOLD_S
                 overdue = [each.version for each in self._held if each.since_s <= old]
                 self._release(max([min(self._shown.values(), default=0), *overdue]))
+                old = self._now_s() - SHORT_HOLD_S
+                if due := [each.version for each in self._early_pods() if each.since_s <= old]:
+                    self._release(due[-1])
             taken, self._ready = self._ready, []
             self._bytes -= sum(each.size for each in taken)
             self._changed.notify_all()
@@ -104,12 +123,12 @@ class Sorter:
     def _is_full(self) -> bool:
         return self._bytes >= MOST_BYTES
 
-    def _add(self, arrival: Arrival) -> None:
+    def _add(self, arrival: Arrival, depends: DependsOn, *, is_hurried: bool) -> None:
         scope, size = arrival.scope, _OVERHEAD_BYTES
         if isinstance(arrival, Changed):
             size += arrival.size
             self._shown[scope] = version = max(number_of_version(arrival.version), self._shown.get(scope, 0))
-            self._held.append(_Held(version, self._now_s(), size, arrival))
+            self._held.append(_Held(version, self._now_s(), size, arrival, depends, is_hurried))
         elif isinstance(arrival, WatchBegan | WatchBroke):
             self._held.append(_Held(self._shown.setdefault(scope, 0), self._now_s(), size, arrival))
         else:
@@ -121,6 +140,21 @@ class Sorter:
             if isinstance(arrival, ListEnded) and arrival.version:
                 self._shown[scope] = number_of_version(arrival.version)
         self._bytes += size
+
+    def _early_pods(self) -> list[_Held]:
+        """The new Pods that only wait for the end of their short hold, in order."""
+        if not any(each.is_hurried for each in self._held):
+            return []
+        of_jobs = (version for scope, version in self._shown.items() if is_job_kind(scope))
+        jobs_reach = min(of_jobs) if JOBS in self._shown else 0
+        waiting = (
+            each.version
+            for each in self._held
+            if each.depends_on is DependsOn.ALL
+            or (each.depends_on is DependsOn.JOB_KINDS and each.version > jobs_reach)
+        )
+        first_waiting = min(waiting, default=math.inf)
+        return [each for each in self._held if each.is_hurried and each.version < first_waiting]
 
     def _release(self, until: int | None = None) -> None:
         self._held.sort(key=_version)
