@@ -32,6 +32,7 @@ MODULES = {
     "why_large": ("P66",),
     "schedule": ("P70", "P74", "P75"),
     "schedule_memory": ("P76",),
+    "backlog_scheduler": ("P100", "P101", "P102"),
     "plan": ("P80", "P81", "P82", "P83", "P89", "P93"),
     "report": ("P90", "P91"),
     "policies": ("P84",),

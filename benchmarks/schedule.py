@@ -30,7 +30,7 @@ MANY_NODES: Final = 1_000
 PODS_PER_NODE: Final = 10
 SHORTEST_START_S: Final = 1.0
 """A faster start of kube-scheduler counts as this."""
-_LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
+LEASE: Final = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/ganger"
 
 
 def measure(nodes: int = kube.NODES, gangs: int = kube.GANGS, runs: int = RUNS) -> list[Row]:
@@ -50,7 +50,7 @@ def _binding(nodes: int, gangs: int, runs: int) -> Row:
                 theirs.append(_seconds_to_bind(cluster, process, "default-scheduler", gangs))
             with cluster.ganger(f"{folder}/{run}.db", "--policy", "gpu") as process:
                 ours.append(_seconds_to_bind(cluster, process, "ganger", gangs))
-            cluster.client.delete(_LEASE).raise_for_status()  # or the next store has to wait for it
+            cluster.client.delete(LEASE).raise_for_status()  # or the next store has to wait for it
             print(f"kube-scheduler {theirs[-1]:.1f} s, ganger {ours[-1]:.1f} s", file=sys.stderr)
     reference = statistics.median(theirs)
     what = (
@@ -94,7 +94,7 @@ def _takeover(nodes: int, runs: int) -> Row:
 def _seconds_to_start(
     cluster: RealCluster, scheduler: AbstractContextManager[subprocess.Popen[bytes]], name: str
 ) -> float:
-    cluster.client.delete(_LEASE)  # if there is one, a new store has to wait for it
+    cluster.client.delete(LEASE)  # if there is one, a new store has to wait for it
     cluster.create(pod("first", schedulerName=name))
     start = time.perf_counter()
     with scheduler as process:
