@@ -2,34 +2,29 @@
 
 from bisect import bisect_left, insort
 
-from ganger.domain.state.refused import NAMESPACE, Demand, Line, SortKey
+from ganger.domain.state.refused import NAMESPACE, Line, SortKey
 
 
 class NamespaceLines:
-    """Each entity stands in the line `lines[demand][namespace]`. No line is empty."""
+    """Each entity stands in the line `lines[namespace]`. No line is empty."""
 
     def __init__(self) -> None:
-        self.lines: dict[Demand | None, dict[str, Line]] = {}
-        self._filed_under: dict[str, tuple[Demand | None, SortKey]] = {}
+        self.lines: dict[str, Line] = {}
+        self._filed_under: dict[str, SortKey] = {}
 
     def copy(self) -> "NamespaceLines":
         other = NamespaceLines()
-        for demand, lines in self.lines.items():
-            other.lines[demand] = {namespace: line.copy() for namespace, line in lines.items()}
+        other.lines = {namespace: line.copy() for namespace, line in self.lines.items()}
         other._filed_under = self._filed_under.copy()
         return other
 
-    def add(self, name: str, order: SortKey, demand: Demand | None = None) -> None:
-        self._filed_under[name] = demand, order
-        insort(self.lines.setdefault(demand, {}).setdefault(order[NAMESPACE], []), (order, name))
+    def add(self, name: str, order: SortKey) -> None:
+        self._filed_under[name] = order
+        insort(self.lines.setdefault(order[NAMESPACE], []), (order, name))
 
     def discard(self, name: str) -> None:
-        if (place := self._filed_under.pop(name, None)) is not None:
-            demand, order = place
-            lines = self.lines[demand]
-            line = lines[order[NAMESPACE]]
+        if (order := self._filed_under.pop(name, None)) is not None:
+            line = self.lines[order[NAMESPACE]]
             del line[bisect_left(line, (order, name))]
             if not line:
-                del lines[order[NAMESPACE]]
-            if not lines:
-                del self.lines[demand]
+                del self.lines[order[NAMESPACE]]

@@ -21,6 +21,7 @@ import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.demand_classes import DemandClasses
 from ganger.domain.state.namespace_lines import NamespaceLines
 from ganger.domain.state.objects import copies
 from ganger.domain.state.refused import Demand, Refused, SortKey
@@ -219,7 +220,8 @@ class Queue:
         self.entities: dict[str, Entity] = {}
         self.last_changes = [0] * len(ChangeKind)
         self._versions: dict[str, int] = {}
-        self._newest_version = 0
+        """By name, the newest last."""
+        self.newest_version = 0
         self._untried: dict[str, int] = {}
         """Entities that are due at once, by name, with their versions. They are not in `_ready` yet: a group
         whose Pods are created one by one is sorted in once, when the next entity is asked for."""
@@ -244,18 +246,21 @@ class Queue:
         self.refused = Refused()
         self.ungated = NamespaceLines()
         """Under the policy `gpu`, all entities that may be tried, whatever their demand."""
-        self.candidates = NamespaceLines()
-        """The same entities by the demand for which they were refused, except those that are set aside."""
+        self.classes = DemandClasses()
+        """Those of them that only wait for capacity for a demand."""
+        self.without_demand = NamespaceLines()
+        """The others, such as new entities. An entity that is set aside is in neither of the two."""
 
     def configure(self, *, by_clock: bool, by_demand: bool) -> None:
         self.by_clock, self.by_demand = by_clock, by_demand
         if not by_demand:
-            self.refused, self.ungated, self.candidates = Refused(), NamespaceLines(), NamespaceLines()
+            self.refused, self.ungated = Refused(), NamespaceLines()
+            self.classes, self.without_demand = DemandClasses(), NamespaceLines()
 
     def copy(self) -> "Queue":
         other = Queue()
         other.entities, other.last_changes = copies(self.entities), self.last_changes.copy()
-        other._versions, other._newest_version = self._versions.copy(), self._newest_version
+        other._versions, other.newest_version = self._versions.copy(), self.newest_version
         other._untried, other._ready = self._untried.copy(), self._ready.copy()
         other._by_due_time, other._backoff_pods = self._by_due_time.copy(), self._backoff_pods.copy()
         other._incomplete, other._asks = self._incomplete.copy(), self._asks.copy()
@@ -268,7 +273,8 @@ class Queue:
         ]
         other._wake_condition_of, other.by_clock = self._wake_condition_of.copy(), self.by_clock
         other.by_demand, other.refused = self.by_demand, self.refused.copy()
-        other.ungated, other.candidates = self.ungated.copy(), self.candidates.copy()
+        other.ungated, other.classes = self.ungated.copy(), self.classes.copy()
+        other.without_demand = self.without_demand.copy()
         return other
 
     def lane(self, entity: Entity, now: int) -> Lane:
@@ -306,8 +312,7 @@ class Queue:
         # 1. Take it out of its old index. The new version outdates its entries in the heaps.
         name = entity.name
         self.entities[name] = entity
-        self._newest_version += 1
-        version = self._versions[name] = self._newest_version
+        version = self._new_version(name)
         if self._wake_condition_of:
             self._stop_waiting(name)
         if asks is not None:
@@ -319,7 +324,10 @@ class Queue:
                 waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
                 order, demand = entity.order(), self._asks[name].demand if waits_for_capacity else None
                 self.ungated.add(name, order)
-                self.candidates.add(name, order, demand)
+                if demand is None:
+                    self.without_demand.add(name, order)
+                else:
+                    self.classes.add(name, order, demand)
                 if entity.rejected:
                     self.refused.add(name, order, demand)
                 if waits_for_capacity:
@@ -343,11 +351,27 @@ class Queue:
 
     def set_aside(self, name: str) -> None:
         """Take an entity that is due out of the indexes, so that it is not tried until the next `put`."""
-        self._newest_version += 1
-        self._versions[name] = self._newest_version
+        self._new_version(name)
         self._untried.pop(name, None)
-        self.refused.discard(name)
-        self.candidates.discard(name)
+        for lines in (self.refused, self.classes, self.without_demand):
+            lines.discard(name)
+
+    def _new_version(self, name: str) -> int:
+        self.newest_version += 1
+        self._versions.pop(name, None)
+        self._versions[name] = self.newest_version
+        return self.newest_version
+
+    def version_of(self, name: str) -> int:
+        """A number that grows with each `put` of the entity; 0 if there is no such entity."""
+        return self._versions.get(name, 0)
+
+    def changed_since(self, version: int) -> Iterator[str]:
+        """The names of the entities with a later version than `version`, the newest first."""
+        for name, own in reversed(self._versions.items()):
+            if own <= version:
+                return
+            yield name
 
     def drop(self, name: str) -> None:
         """Remove an entity that has no pending Pod any more."""
@@ -359,7 +383,7 @@ class Queue:
             self._remove_from_lines(name)
 
     def _remove_from_lines(self, name: str) -> None:
-        for lines in (self.refused, self.ungated, self.candidates):
+        for lines in (self.refused, self.ungated, self.classes, self.without_demand):
             lines.discard(name)
 
     def note(self, kind: ChangeKind, position: int) -> None:

@@ -11,8 +11,9 @@ from ganger.domain.kube.pod_shape import PodShape
 
 SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
 """The order of the queue, as `Entity.order` gives it."""
+TIMESTAMP: Final = 3
 NAMESPACE: Final = 5
-"""The index of the namespace in a SortKey."""
+"""Indexes in a SortKey."""
 Line: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 

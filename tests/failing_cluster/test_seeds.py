@@ -6,7 +6,7 @@ from failing_cluster.progress import FIRST_IN_LINE, NODES_BACK, TEAMS_TURN
 from failing_cluster.run import simulate
 from failing_cluster.safety import Violation
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu import holds, kept_room, policy
+from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_room, policy
 from ganger.domain.state import reducer
 from support.running import binding_world
 from support.suite.rounds import rounds
@@ -44,7 +44,8 @@ def no_preemption_pauses(patch):
 
 
 def namespaces_take_no_turns(patch):
-    patch.setattr(holds, "_turn", lambda _, entity: (-entity.priority, entity.timestamp, entity.arrival))
+    for module in (candidates, contenders, holds):
+        patch.setattr(module, "turn_to_hold", lambda _, each: (-each.priority, each.timestamp, each.arrival))
 
 
 @pytest.mark.parametrize(

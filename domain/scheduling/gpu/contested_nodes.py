@@ -41,14 +41,19 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
 def _waiting(state: State) -> Iterator[tuple[str, PodShape]]:
     """The namespaces with the pools that they wait for. Of the entities not tried yet, the first counts."""
     named, claims = state.gpu_claims.named, bool(state.gpu_claims.pods)
-    for demand, lines in state.queue.candidates.lines.items():
-        for namespace, line in lines.items():
-            if demand is None:
-                shapes = {pod.spec.shape for pod in state.pending_of(state.queue.entities[line[0][1]])}
-            else:
-                shapes = {shape for shape, _ in demand.counts}
-            pools = (_pool_of(shape, named) for shape in shapes)
-            yield from ((namespace, pool) for pool in pools if pool.requests or claims)
+    queue = state.queue
+    shapes = [
+        (part.namespace, shape)
+        for rounded, each in queue.classes.by_rounded.items()
+        for shape, _ in rounded.counts
+        for part in each.heads
+    ]
+    for namespace, line in queue.without_demand.lines.items():
+        first = queue.entities[line[0][1]]
+        shapes += {(namespace, pod.spec.shape) for pod in state.pending_of(first)}
+    for namespace, shape in shapes:
+        if (pool := _pool_of(shape, named)).requests or claims:
+            yield namespace, pool
 
 
 @lru_cache(maxsize=4096)

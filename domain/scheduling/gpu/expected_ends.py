@@ -64,11 +64,12 @@ def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[st
 
 
 class Forecast:
-    """The expected ends in `state`, seen at `now` by the entity `gang`."""
+    """The expected ends in `state`, seen at `now` by the entity `gang`, or by any preemptor of `priority`."""
 
-    def __init__(self, state: State, now: int, gang: str = "") -> None:
+    def __init__(self, state: State, now: int, gang: str = "", *, priority: int | None = None) -> None:
         self.state, self.now = state, now
-        self.evicts_below = _evicts_below(state, gang, now)
+        can_evict = priority is not None and _has_lower(state, priority)
+        self.evicts_below = priority if can_evict else _evicts_below(state, gang, now)
         known, changed = cache_by_node(state, (Forecast, self.evicts_below))
         self._nodes: dict[str, NodeForecast] = known.setdefault("nodes", {})
         while changed:
@@ -138,9 +139,13 @@ def _evicts_below(state: State, gang: str, now: int) -> int | None:
         return None
     if (pause := preemption_pause(state, entity)) is not None and now < pause.until_us:
         return None
-    if min((*state.bound_priorities, *state.group_priorities), default=entity.priority) >= entity.priority:
+    if not _has_lower(state, entity.priority):
         return None
     return None if never_preempts(state, entity, state.pending_of(entity)) else entity.priority
+
+
+def _has_lower(state: State, priority: int) -> bool:
+    return min((*state.bound_priorities, *state.group_priorities), default=priority) < priority
 
 
 def _asked(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:

@@ -22,7 +22,8 @@ State at the time of its last event, or at the last of the review's own timers t
 """
 
 import enum
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property, partial, reduce
 from math import ceil
 from operator import or_
@@ -30,19 +31,22 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.policy import FAIR, MILLION
+from ganger.domain.kube.policy import MILLION
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import HoldPaused, NodesHeld
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gpu.contenders import Contenders, begin_of_hold, may_hold, turn_to_hold
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.hold_bounds import HoldBounds, has_hold_bounds
 from ganger.domain.scheduling.gpu.hold_choice import Candidate, HoldChoice, endings_before, shares_of
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
+from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.demand_classes import DemandClass
 from ganger.domain.state.gpu.part import HeldNodes
 from ganger.domain.state.gpu.pauses import doubled
 from ganger.domain.state.objects import Pod
@@ -77,7 +81,9 @@ class NoHold(NamedTuple):
 
 def logged_holds(state: State) -> Iterator[Reservation]:
     """The holds in the log as reservations, by the priority and age of their gangs."""
-    for entity in sorted((state.queue.entities[name] for name in state.gpu.holds), key=partial(_turn, state)):
+    for entity in sorted(
+        (state.queue.entities[name] for name in state.gpu.holds), key=partial(turn_to_hold, state)
+    ):
         held = state.gpu.holds[entity.name]
         if shares := tuple(shares_of(state, held.room)):
             blockers = Forecast(state, state.at, entity.name).in_the_way(entity.name, shares).values()
@@ -90,8 +96,8 @@ def logged_holds(state: State) -> Iterator[Reservation]:
 
 def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
     """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
-    is_ahead = _turn(state, entity) < _turn(state, state.queue.entities[hold.entity])
-    if is_ahead and (entity.is_short or _may_hold(state, entity, now)):
+    is_ahead = turn_to_hold(state, entity) < turn_to_hold(state, state.queue.entities[hold.entity])
+    if is_ahead and (entity.is_short or may_hold(state, entity, now)):
         return True  # the entity has only let the holder go first
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
     return may_backfill(state, pods, hold, now) or _serve_the_way(state, pods, hold)
@@ -167,65 +173,86 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
     return bool(Candidate(Forecast(state, state.at, entity.name), entity).soonest().room)
 
 
-def begin_of_hold(state: State, entity: Entity) -> int | None:
-    """From when on `entity` may hold nodes; None: never.
-
-    A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it.
-    """
-    if (policy := state.gpu.policy) is None or policy.hold_after_us is None:
-        return None
-    overdue = entity.timestamp + policy.hold_after_us
-    begin = overdue if entity.admitted_us is None else min(overdue, entity.admitted_us)
-    pause = state.gpu.setbacks.holds.get(entity.name)
-    return begin if pause is None else max(begin, pause.until_us)
-
-
-def _may_hold(state: State, entity: Entity, now: int) -> bool:
-    return (begin := begin_of_hold(state, entity)) is not None and begin <= now
-
-
-def _turn(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
-    """The sort key for holding. A newly overdue gang comes last, so it never displaces a holder."""
-    part, since = state.gpu, entity.timestamp
-    if part.turns and part.policy is not None and part.policy.order == FAIR:
-        held = part.holds.get(entity.name)
-        if last_turn := part.turns.get(entity.namespace) if held is None else held.turn_us:
-            since = max(since, last_turn - (0 if entity.admitted_us else part.policy.hold_after_us or 0))
-    return -entity.priority, not entity.is_short, since, entity.timestamp, entity.arrival
-
-
 def _review_at(state: State, now: int) -> "_Review":
     """The review that is valid at `now`: as of the last event, or of the last timer that has passed since."""
-    reviews = state.remembered(_review_at, state.position, lambda: [_Review(state, state.at)])
+    stamp = state.position, state.queue.newest_version
+    reviews = state.remembered(_review_at, stamp, lambda: [_Review(state, state.at)])
     while reviews[-1].now < now and (timer := reviews[-1].timer) is not None and timer <= now:
         reviews.append(_Review(state, timer))
     return next((each for each in reversed(reviews) if each.now <= now), reviews[0])
 
 
 class _Review:
-    """What each gang should hold at `now`."""
+    """What each gang should hold at `now`.
+
+    The gangs are reviewed only as far as an answer needs it. When a node becomes free, many gangs have room,
+    but the first of them starts, and a new review begins.
+    """
 
     def __init__(self, state: State, now: int) -> None:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
-        self._contenders = _first_in_lines(state)
+        self._contenders = Contenders(state, now)
         self._outcomes: dict[str, HoldChoice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
         """The gangs that should hold nodes, each with the nodes that it competes for."""
-        overdue = (each for each in self._contenders if _may_hold(state, each, now))
-        for entity in sorted(overdue, key=partial(_turn, state)):
-            if self.needs_hold(entity):
-                candidate = self._candidate(entity)
-                found = self._outcomes[entity.name] = self._decide(entity, candidate)
-                if isinstance(found, HoldChoice) and found.end_us != HAS_ROOM:
-                    self._holders.append((entity, candidate.contested))
-                    # Once holders compete for every node, no later gang can hold.
-                    if reduce(or_, (nodes for _, nodes in self._holders)).all():
-                        break
+        self._bounds: dict[DemandClass, HoldBounds] = {}
+        self._first_chance: int | None = None
+        """The first later time at which one of the holds that take too long could be in time."""
+        self._with_room: list[tuple[str, HoldChoice]] = []
+        self._overdue = self._contenders.overdue(self._is_excluded)
+        self._next = next(self._overdue, None)
+
+    def _review_next(self) -> bool:
+        """Review one more gang; False if none was left."""
+        if (entity := self._next) is None:
+            return False
+        is_last = False
+        if self.needs_hold(entity):
+            candidate = self._candidate(entity)
+            found = self._outcomes[entity.name] = self._decide(entity, candidate)
+            if isinstance(found, NoHold):
+                if found.expected_end_us is not None:
+                    chance = self.next_chance(entity, found.expected_end_us)
+                    self._first_chance = self._first_of((self._first_chance, chance))
+            elif found.end_us == HAS_ROOM:
+                self._with_room.append((entity.name, found))
+            else:
+                self._holders.append((entity, candidate.contested))
+                is_last = bool(self._contested().all())  # then no later gang can hold
+        self._next = None if is_last else next(self._overdue, None)
+        return True
+
+    def _finish(self) -> None:
+        while self._review_next():
+            pass
+
+    def _contested(self) -> Mask:
+        return reduce(or_, (nodes for _, nodes in self._holders))
+
+    def _is_excluded(self, entity: Entity, of_class: DemandClass) -> bool:
+        """Whether `entity` would neither hold nodes nor move the timer, and no younger gang of its class."""
+        if not self._outcomes or len(of_class.lines) == 1 or not has_hold_bounds(self._state):
+            return False
+        if (bounds := self._bounds.get(of_class)) is None:
+            bounds = HoldBounds(self._state, self.now, of_class.rounded, self._kept_shares)
+            self._bounds[of_class] = bounds
+        if self._holders and not (bounds.eligible & ~self._contested()).any():
+            return True
+        if (end := bounds.earliest_end) == NEVER:
+            return True
+        if of_class.rounded.is_admitted or self._is_in_time(end, entity.timestamp):
+            return False
+        chance = self.next_chance(entity, end)
+        return chance is None or (self._first_chance is not None and self._first_chance <= chance)
 
     @cached_property
     def _kept(self) -> list[Reservation]:
         return kept_room(self._state, self._policy, self.now)
+
+    @cached_property
+    def _kept_shares(self) -> list[NodeReservation]:
+        return [share for each in self._kept for share in each.shares]
 
     def needs_hold(self, entity: Entity) -> bool:
         """Whether `entity` is refused, not gated, below its minimum, and has no capacity kept for it."""
@@ -238,13 +265,18 @@ class _Review:
 
     def outcome_for(self, entity: Entity) -> HoldChoice | NoHold:
         """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
+        self._finish()
         return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(entity))
 
     def changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
+        told = 0
+        while told < len(self._with_room) or self._review_next():
+            if told < len(self._with_room):
+                yield self._with_room[told]
+                told += 1
         holds = self._state.gpu.holds
         chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, HoldChoice)}
-        yield from ((name, each) for name, each in chosen.items() if each.end_us == HAS_ROOM)
         ended = sorted(holds.keys() - chosen.keys())
         yield from ((name, self._outcomes.get(name, NoHold(NoHoldReason.OTHER_HOLDS))) for name in ended)
         for name, each in chosen.items():
@@ -253,7 +285,7 @@ class _Review:
 
     def _candidate(self, entity: Entity) -> Candidate:
         """The Candidate of `entity`, reused while only other waiting gangs change (half of all events)."""
-        state, kept = self._state, [share for each in self._kept for share in each.shares]
+        state, kept = self._state, self._kept_shares
         known, changed = cache_by_node(state, Candidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
         stamp = self.now, kept, nominated, tuple(state.queue.last_changes), len(state.listed), state.observed
@@ -271,7 +303,10 @@ class _Review:
         # An earlier holder excludes every gang that competes with it for a node.
         state = self._state
         for holder, nodes in self._holders:
-            if _turn(state, holder) < _turn(state, entity) and (nodes & candidate.contested).any():
+            if (
+                turn_to_hold(state, holder) < turn_to_hold(state, entity)
+                and (nodes & candidate.contested).any()
+            ):
                 return NoHold(NoHoldReason.OTHER_HOLDS, holder=holder.name)
         # Rule 1 of the module: keep the held nodes, or trade them for free nodes.
         if (held := state.gpu.holds.get(entity.name)) is not None:
@@ -319,19 +354,21 @@ class _Review:
     @cached_property
     def timer(self) -> int | None:
         """The first later time at which a review may have another result without an event."""
-        times = [begin_of_hold(self._state, each) for each in self._contenders]
+        self._finish()
+        times = [self._contenders.next_begin(), self._first_chance]
         if self._outcomes:
             times += ends_of_kept_room(self._state, self._policy)
             times += self._state.gpu.setbacks.ends()
         for name, found in self._outcomes.items():
-            entity = self._state.queue.entities[name]
             if isinstance(found, HoldChoice):
+                entity = self._state.queue.entities[name]
                 way = endings_before(Forecast(self._state, self.now, name), name, found.room)
                 times.append(self._unlimited_until(entity))
                 for since in (self._stays_since(entity), entity.timestamp):
                     times += (_runs_out(each, since, self._policy.hold_factor_millionths) for each in way)
-            elif found.expected_end_us is not None:
-                times.append(self.next_chance(entity, found.expected_end_us))
+        return self._first_of(times)
+
+    def _first_of(self, times: Iterable[int | None]) -> int | None:
         return min((at for at in times if at is not None and self.now < at <= LATEST), default=None)
 
     def next_chance(self, entity: Entity, end: int) -> int | None:
@@ -340,17 +377,22 @@ class _Review:
         The expected wait grows as the blocking Pods age. Unless `holdFactor` is below 1, the credit can catch
         up only when a deadline stops that growth.
         """
-        factor, since, forecast = self._policy.hold_factor, entity.timestamp, Forecast(self._state, self.now)
-        deadlines = (
-            each.deadline_us for node in self._state.node_records for each in forecast.of_node(node).endings
-        )
-        deadline = min((each for each in deadlines if end <= each < NEVER), default=None)
+        factor, since = self._policy.hold_factor, entity.timestamp
+        index = bisect_left(self._deadlines, end)
+        deadline = self._deadlines[index] if index < len(self._deadlines) else None
         # Solve factor * (deadline - t) = t - since for the time t.
         times = [] if deadline is None else [(factor * deadline + since) / (factor + 1)]
         # Without a deadline, the expected end at t is end + 2 * (t - now). Solve for t in the same way.
         if factor < 1:
             times.append((since - factor * (2 * self.now - end)) / (1 - factor))
         return ceil(min(times)) if times else None
+
+    @cached_property
+    def _deadlines(self) -> list[int]:
+        """Those of all running Pods, in ascending order."""
+        forecast = Forecast(self._state, self.now)
+        endings = (each for node in self._state.node_records for each in forecast.of_node(node).endings)
+        return sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
 
 
 def _runs_out(ending: Ending, since: int, millionths: int) -> int:
@@ -362,30 +404,3 @@ def _runs_out(ending: Ending, since: int, millionths: int) -> int:
     # more, unless the Pod's deadline is near enough by then.
     too_old = (millionths * ending.since_us - MILLION * since) // (millionths - MILLION) + 1
     return outlived if millionths * (ending.deadline_us - too_old) <= MILLION * (too_old - since) else too_old
-
-
-def _first_in_lines(state: State) -> list[Entity]:
-    """The entities that could hold: the holders, and of the refused entities with equal demands, the oldest
-    and the one whose turn is next."""
-    entities, names = state.queue.entities, dict.fromkeys(state.gpu.holds)
-    for demand, line in state.queue.refused.lines.items():
-        if demand is None:
-            names.update((name, None) for _, name in line)
-        elif state.gpu_claims.pods:
-            firsts: dict[Hashable, str] = {}
-            for _, name in line:
-                firsts.setdefault((entities[name].namespace, _claimed_by(state, entities[name])), name)
-            names.update(dict.fromkeys(firsts.values()))
-        else:
-            names[line[0][1]] = None
-            if state.gpu.turns and len(of_namespaces := state.queue.candidates.lines[demand]) > 1:
-                heads = (entities[own[0][1]] for own in of_namespaces.values())
-                names[min(heads, key=partial(_turn, state)).name] = None
-    return [entities[name] for name in names]
-
-
-def _claimed_by(state: State, entity: Entity) -> Hashable:
-    """What each Pod of `entity` asks for in its ResourceClaims. A demand leaves that out."""
-    claims, counted = state.devices.claims, state.gpu_claims.pods
-    keys = (sorted(counted[pod.key].claims) for pod in state.pending_of(entity) if pod.key in counted)
-    return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -8,23 +8,27 @@ therefore counts as no older than any gang before it in its namespace. A start c
 is for one State only.
 """
 
-from bisect import bisect_right
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from heapq import heappop, heappush
-from typing import NamedTuple
+from operator import itemgetter
+from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import NAMESPACE, Line, SortKey
+from ganger.domain.state.refused import NAMESPACE, TIMESTAMP, SortKey
 from ganger.domain.state.state import State
 
 _EXPECTED, _SHORT, _HOLDS, _WITHOUT_ROOM = range(4)
 
 _Age = tuple[int, bool, int, int]
 """Priority and shortness as in a SortKey, so that only equals are compared; then timestamp and arrival."""
+
+LazyLine: TypeAlias = tuple[SortKey, Iterator[tuple[SortKey, str]]]
+"""Entities of one namespace in their order, and a key that none of them goes before."""
 
 
 class Turn(NamedTuple):
@@ -41,7 +45,7 @@ class Turn(NamedTuple):
 def namespaces_compete(state: State) -> bool:
     """Whether the order is `fair`, and entities of several namespaces wait."""
     is_fair = state.policy is not None and state.policy.order == FAIR
-    return is_fair and len(state.queue.ungated.lines.get(None, ())) > 1
+    return is_fair and len(state.queue.ungated.lines) > 1
 
 
 class GpuOrder:
@@ -50,7 +54,7 @@ class GpuOrder:
     def __init__(self, state: State, now: int) -> None:
         self._state = state
         self._gpus = gpus_on_contested_nodes(state) if namespaces_compete(state) else None
-        self._ages: dict[str, list[_Age]] = {}
+        self._ages: dict[tuple[str, tuple[object, ...]], _Age | tuple[()]] = {}
         self._rooms = {
             name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
             for each in reservations(state, now)
@@ -65,22 +69,21 @@ class GpuOrder:
         own = self(overdue)
         return self(entity)[:2] < (own.minus_priority, min(own.room, _HOLDS))
 
-    def merged(self, lines: Iterable[Line]) -> Iterator[Entity]:
-        """The entities of `lines`, each of one namespace, in the order that they have without reservations.
+    def merged(self, lines: Iterable[LazyLine]) -> Iterator[Entity]:
+        """The entities of `lines`, in the order that they have without reservations.
 
-        A line joins the heap only when its head may be next, so most namespaces cost one comparison.
+        A line is read only when its head may be next, so most namespaces cost one comparison.
         """
-        later = sorted(((self._earliest(line[0][0]), line) for line in lines), reverse=True)
-        heap: list[tuple[Turn, int, Line]] = []
+        later = sorted(((self._earliest(key), line) for key, line in lines), key=itemgetter(0), reverse=True)
+        heap: list[tuple[Turn, str, Iterator[tuple[SortKey, str]]]] = []
         while later or heap:
             if later and (not heap or later[-1][0] <= heap[0][0]):
-                line, index = later.pop()[1], 0
+                line = later.pop()[1]
             else:
-                _, index, line = heappop(heap)
-                yield self._state.queue.entities[line[index][1]]
-                index += 1
-            if index < len(line):
-                heappush(heap, (self._turn(line[index][0], _WITHOUT_ROOM), index, line))
+                _, name, line = heappop(heap)
+                yield self._state.queue.entities[name]
+            if (entry := next(line, None)) is not None:
+                heappush(heap, (self._turn(entry[0], _WITHOUT_ROOM), entry[1], line))
 
     def _earliest(self, key: SortKey) -> tuple[int, int, bool, int, _Age | tuple[()], SortKey]:
         """A lower bound for `_turn`, which needs no look at other entities."""
@@ -97,12 +100,15 @@ class GpuOrder:
 
     def _youngest_up_to(self, key: SortKey) -> _Age:
         """The latest age of the entity with `key` and of the entities before it in its namespace."""
-        line = self._state.queue.ungated.lines[None].get(key[NAMESPACE], [])
-        before = bisect_right(line, (key, ""))
-        ages = self._ages.setdefault(key[NAMESPACE], [])  # the running maximum, as far as it was needed
-        for other, _ in line[len(ages) : before]:
-            ages.append(max(ages[-1], _age(other)) if ages else _age(other))
-        return max(ages[before - 1], _age(key)) if before else _age(key)
+        namespace, rank = key[NAMESPACE], key[:TIMESTAMP]
+        if (youngest := self._ages.get((namespace, rank))) is None:
+            # Entities of one rank are sorted by age, so only the last of each earlier rank counts.
+            line, youngest = self._state.queue.ungated.lines.get(namespace, []), ()
+            end = bisect_left(line, (rank,))
+            while end and (last := line[end - 1][0])[:2] == rank[:2]:
+                youngest, end = max(youngest, _age(last)), bisect_left(line, (last[:TIMESTAMP],))
+            self._ages[namespace, rank] = youngest
+        return max(youngest, _age(key))
 
 
 def _age(key: SortKey) -> _Age:

@@ -1,0 +1,152 @@
+"""Which refused gangs contend for a hold, from when on, and in which turn. `holds` decides among them.
+
+Of the entities with equal demands, only two contend: the first in the queue, and the one whose turn is next.
+"""
+
+from bisect import bisect_right
+from collections.abc import Callable, Hashable, Iterator
+from functools import partial
+from heapq import merge
+from itertools import islice
+from typing import TypeAlias
+
+from ganger.domain.kube.policy import FAIR
+from ganger.domain.state.demand_classes import DemandClass, Head
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.refused import TIMESTAMP, Demand
+from ganger.domain.state.state import State
+
+IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
+"""Whether an entity need not be looked at, and neither the later entities of its class and `Part`."""
+
+
+def begin_of_hold(state: State, entity: Entity) -> int | None:
+    """From when on `entity` may hold nodes; None: never.
+
+    A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it.
+    """
+    if (policy := state.gpu.policy) is None or policy.hold_after_us is None:
+        return None
+    overdue = entity.timestamp + policy.hold_after_us
+    begin = overdue if entity.admitted_us is None else min(overdue, entity.admitted_us)
+    pause = state.gpu.setbacks.holds.get(entity.name)
+    return begin if pause is None else max(begin, pause.until_us)
+
+
+def may_hold(state: State, entity: Entity, now: int) -> bool:
+    return (begin := begin_of_hold(state, entity)) is not None and begin <= now
+
+
+def turn_to_hold(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
+    """The sort key for holding. A newly overdue gang comes last, so it never displaces a holder.
+
+    Apart from holders, the entities of a `Part` have their turns in the order of the queue.
+    """
+    part, since = state.gpu, entity.timestamp
+    if part.turns and part.policy is not None and part.policy.order == FAIR:
+        held = part.holds.get(entity.name)
+        if last_turn := part.turns.get(entity.namespace) if held is None else held.turn_us:
+            since = max(since, last_turn - (0 if entity.admitted_us else part.policy.hold_after_us or 0))
+    return -entity.priority, not entity.is_short, since, entity.timestamp, entity.arrival
+
+
+class Contenders:
+    """The contenders in `state` at `now`.
+
+    Most are listed at once. A class with many demands is instead read from its oldest head on, and only as
+    far as the caller asks. Holders and paused gangs are always listed, since their age does not tell their
+    turn or their begin.
+    """
+
+    def __init__(self, state: State, now: int) -> None:
+        assert state.policy is not None
+        self._state, self._now, self._hold_after_us = state, now, state.policy.hold_after_us
+        self._unlisted: list[DemandClass] = []
+        self._firsts: dict[Demand, list[str]] = {}
+        queue, names = state.queue, list(state.gpu.holds)
+        names += (name for _, name in queue.refused.lines.get(None, ()))
+        for each in queue.classes.by_rounded.values():
+            if len(each.lines) > len(each.heads) and not state.gpu_claims.pods:
+                self._unlisted.append(each)
+            else:
+                for demand in each.lines:
+                    names += self._first_with(each, demand)
+        for name in state.gpu.setbacks.holds:
+            of_class, demand_of_paused = queue.classes.class_of(name), queue.refused.demand_of(name)
+            if of_class and demand_of_paused and self._contends(of_class, name, demand_of_paused):
+                names.append(name)
+        self._listed = {name: queue.entities[name] for name in names}
+
+    def overdue(self, is_excluded: IsExcluded) -> Iterator[Entity]:
+        """The contenders that may hold now, in their turn. A holder is never excluded."""
+        state, turn = self._state, partial(turn_to_hold, self._state)
+        listed = sorted(
+            (each for each in self._listed.values() if may_hold(state, each, self._now)), key=turn
+        )
+        unlisted = [
+            self._overdue_among(each, heads, is_excluded)
+            for each in self._unlisted
+            for heads in each.heads.values()
+        ]
+        for entity in merge(listed, *unlisted, key=turn) if unlisted else listed:
+            of_class = None if entity.name in state.gpu.holds else state.queue.classes.class_of(entity.name)
+            if of_class is None or not is_excluded(entity, of_class):
+                yield entity
+
+    def next_begin(self) -> int | None:
+        """The first later time from which on a contender may hold."""
+        entities = list(self._listed.values())
+        for each in self._unlisted:
+            for heads in each.heads.values():
+                young = self._contending(each, heads, range(self._count_old(heads), len(heads)))
+                entities += young if each.rounded.is_admitted else islice(young, 1)
+        begins = (begin_of_hold(self._state, each) for each in entities)
+        return min((at for at in begins if at is not None and at > self._now), default=None)
+
+    def _overdue_among(
+        self, of_class: DemandClass, heads: list[Head], is_excluded: IsExcluded
+    ) -> Iterator[Entity]:
+        count = len(heads) if of_class.rounded.is_admitted else self._count_old(heads)
+        for entity in self._contending(of_class, heads, range(count)):
+            if is_excluded(entity, of_class):
+                return
+            if may_hold(self._state, entity, self._now):
+                yield entity
+
+    def _count_old(self, heads: list[Head]) -> int:
+        """How many of `heads` have waited `holdAfter`."""
+        if self._hold_after_us is None:
+            return 0
+        return bisect_right(heads, self._now - self._hold_after_us, key=lambda head: head[0][TIMESTAMP])
+
+    def _contending(self, of_class: DemandClass, heads: list[Head], indexes: range) -> Iterator[Entity]:
+        """The contenders among `heads` at `indexes`, without those that are listed."""
+        for _, name, demand in map(heads.__getitem__, indexes):
+            if name not in self._listed and self._contends(of_class, name, demand):
+                yield self._state.queue.entities[name]
+
+    def _contends(self, of_class: DemandClass, name: str, demand: Demand) -> bool:
+        if demand not in self._firsts:
+            self._firsts[demand] = self._first_with(of_class, demand)
+        return name in self._firsts[demand]
+
+    def _first_with(self, of_class: DemandClass, demand: Demand) -> list[str]:
+        """The names of the contenders with `demand`."""
+        state, entities = self._state, self._state.queue.entities
+        line = state.queue.refused.lines[demand]
+        if state.gpu_claims.pods:
+            firsts: dict[Hashable, str] = {}
+            for _, name in line:
+                firsts.setdefault((entities[name].namespace, _claimed_by(state, entities[name])), name)
+            return list(firsts.values())
+        if not state.gpu.turns or len(parts := of_class.lines[demand]) == 1:
+            return [line[0][1]]
+        heads = {part.namespace: entities[parts[part][0][1]] for part in sorted(parts, reverse=True)}
+        return [line[0][1], min(heads.values(), key=partial(turn_to_hold, state)).name]
+
+
+def _claimed_by(state: State, entity: Entity) -> Hashable:
+    """What each Pod of `entity` asks for in its ResourceClaims. A demand leaves that out."""
+    claims, counted = state.devices.claims, state.gpu_claims.pods
+    keys = (sorted(counted[pod.key].claims) for pod in state.pending_of(entity) if pod.key in counted)
+    return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -1,0 +1,175 @@
+"""With many different demands waiting, the shortcuts change no decision, and a decision asks few gangs."""
+
+from collections import Counter
+from functools import partial
+from random import Random
+
+import pytest
+from hypothesis import Phase, given, settings
+from hypothesis import strategies as st
+
+from ganger.domain.kube.times import SECOND
+from ganger.domain.scheduling.capacity_bound import CapacityBound
+from ganger.domain.scheduling.cycle import next_due
+from ganger.domain.scheduling.gpu import backfillers, candidates, contenders, holds, order
+from ganger.domain.scheduling.gpu.contenders import begin_of_hold, may_hold, turn_to_hold
+from ganger.domain.state.queue import Entity
+from ganger.testing.manifests import node, within
+from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.suite.rounds import rounds
+
+
+class Backlog(GpuCluster):
+    """Without the checks of GpuCluster, which are slow. `seen` has the timers, and why gangs hold nothing."""
+
+    def __init__(self, *manifests, **settings):
+        super().__init__(*manifests, **settings)
+        self.seen = []
+
+    def run(self, seconds):
+        end = self.now + seconds * SECOND
+        while True:
+            while self.let_nodes_act().cycle():
+                pass
+            self.seen.append(timer := next_due(self.state, self.now))
+            due = min(
+                (at for at in (self.kubelet.next_due(self.state), timer) if at is not None), default=None
+            )
+            if due is None or due > end:
+                self.now = end
+                return self
+            self.now = max(self.now, due)
+
+    def ask_why(self):
+        entities = self.state.queue.entities.values()
+        self.seen += (holds.why_no_hold(self.state, each, self.now) for each in entities)
+
+
+def random_backlog(seed):
+    random = Random(seed)
+    others = random.choice([[], [node("cpu-only")], [node("cordoned", gpu=8, unschedulable=True)]])
+    factor, by = random.choice([0, 0.5, 1, 4]), random.choice(["fair", "fair", "smallest", "oldest"])
+    cluster = Backlog(*nodes(3, per_rack=2), *others, order=by, holdAfter="20s", holdFactor=factor)
+    cluster.submit(*(job(f"old-{n}", 4, node=f"n{n}", **random_run(random, 0.5, 900)) for n in range(3)))
+    cluster.run(random.choice([0, 100, 500]))
+    sizes = random.sample([(0, 1), (1, 1), (1, 1), (4, 1), (8, 1), (8, 1), (4, 2), (8, 2), (8, 4)], 3)
+    namespaces, limited = random.choice(["a", "ab", "abc"]), random.choice([0, 0.2, 1])
+    for number in range(40):
+        cluster.submit(random_job(random, cluster, f"j{number}", sizes, namespaces, limited))
+        cluster.run(random.choice([0, 0, 1, 5, 25]))
+        if number % 10 == 9:
+            cluster.ask_why()
+            if waiting := [key for key, each in cluster.state.pods.items() if not each.node]:
+                cluster.delete("Pod", random.choice(waiting))
+    return cluster.run(1500)
+
+
+def random_run(random, limited, longest):
+    runs = random.randint(10, longest)
+    limit = {"activeDeadlineSeconds": random.choice([1, 3]) * runs + 1}
+    return {"runs": runs, **(limit if random.random() < limited else {})}
+
+
+def random_job(random, cluster, name, sizes, namespaces, limited):
+    (gpus, pods), namespace = random.choice(sizes), random.choice(namespaces)
+    spec = (
+        random_run(random, limited, 200) | {"namespace": namespace} | (HIGH if random.random() < 0.1 else {})
+    )
+    of_group = {"namespace": namespace, **(within("rack") if gpus == 4 else {})}
+    has_launcher = pods == 2 and gpus == 8
+    memory, minimum = f"{random.randint(8, 17)}Gi", pods + has_launcher
+    manifests = job(name, gpus, pods, memory=memory, minimum=minimum, of_group=of_group, **spec)
+    if has_launcher:
+        manifests += job(f"{name}-launcher", 0, cpu=1000, group=name, **spec)
+    running = [each for each in cluster.state.pods.values() if each.node and not each.terminal]
+    if pods == 1 and running and random.random() < 0.2:
+        driver = random.choice(running)
+        owner = {"apiVersion": "v1", "kind": "Pod", "name": driver.name, "uid": driver.uid}
+        manifests[0]["metadata"]["ownerReferences"] = [owner]
+    return manifests
+
+
+class AllContenders:
+    """The rule of `Contenders`, with a look at every entity."""
+
+    def __init__(self, state, now):
+        queue, lines = state.queue, {}
+        self.state, self.now, names = state, now, set(state.gpu.holds)
+        for entity in sorted(queue.entities.values(), key=Entity.order):
+            if (demand := queue.refused.demand_of(entity.name)) is not None:
+                lines.setdefault(demand, {}).setdefault(entity.namespace, entity)
+            elif entity.rejected and entity.gate is None:
+                names.add(entity.name)
+        for heads in lines.values():
+            names.add(next(iter(heads.values())).name)
+            if state.gpu.turns:
+                names.add(min(heads.values(), key=partial(turn_to_hold, state)).name)
+        self.entities = sorted(map(queue.entities.get, names), key=partial(turn_to_hold, state))
+
+    def overdue(self, _):
+        return (each for each in self.entities if may_hold(self.state, each, self.now))
+
+    def next_begin(self):
+        begins = (begin_of_hold(self.state, each) for each in self.entities)
+        return min((at for at in begins if at > self.now), default=None)
+
+
+def a_line_for_each_entity(capacity, of_class):
+    entries = ((capacity._state.queue.entities[name].order(), name) for name in of_class.names())
+    return [(entry[0], iter([entry])) for entry in entries]
+
+
+@settings(max_examples=rounds(6, ci=40), phases=[Phase.generate])  # a smaller seed is no simpler
+@given(st.integers(0, 2**32))
+def test_shortcuts_change_no_decision_and_no_timer(seed):
+    fast = random_backlog(seed)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(holds, "Contenders", AllContenders)
+        patch.setattr(candidates._Capacity, "lines_of", a_line_for_each_entity)
+        plain = random_backlog(seed)
+    assert fast.events == plain.events
+    assert fast.seen == plain.seen
+
+
+def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
+    """The questions about single gangs or demands, while two jobs end and `waiting` jobs wait."""
+    cluster = Backlog(*nodes(2), node("cpu-only"), holdAfter="1m", **settings)
+    cluster.submit(job("long", 4, node="n0", runs=5000), job("other", 8, node="n1", runs=5000)).run(1000)
+    cluster.submit(*(job(f"short-{n}", 1, node="n0", runs=100 + n) for n in range(4)))
+    cluster.submit(job("big", 8, 2)).run(1)
+    for n in range(waiting):
+        cluster.apply(job(f"w{n}", gpus, memory=f"{1024 + n}Mi", namespace="ab"[n % 2], runs=50, **spec))
+    cluster.run(100)
+    calls = Counter()
+
+    def count(owner, name):
+        original = getattr(owner, name)
+        patch.setattr(owner, name, lambda *given, **more: calls.update([name]) or original(*given, **more))
+
+    count(CapacityBound, "may_fit")
+    count(holds, "Candidate")
+    count(candidates, "is_exempt")
+    count(backfillers, "latest_end")
+    count(contenders, "begin_of_hold")
+    count(order, "_age")
+    cluster.run(2)
+    return calls
+
+
+@pytest.mark.parametrize(
+    ("gpus", "spec", "settings"),
+    [
+        pytest.param(1, {}, {"holdFactor": 0}, id="kept off by a hold"),
+        pytest.param(1, {"activeDeadlineSeconds": 9000}, {"holdFactor": 0}, id="too long to backfill"),
+        pytest.param(1, {"activeDeadlineSeconds": 60}, {"holdFactor": 0}, id="backfilling"),
+        pytest.param(8, {}, {}, id="a hold would take too long"),
+        pytest.param(1, {}, {}, id="starting"),
+    ],
+)
+def test_work_per_decision_does_not_grow_with_the_backlog(gpus, spec, settings):
+    found = []
+    for waiting in (12, 48):
+        with pytest.MonkeyPatch.context() as patch:
+            found.append(calls_while_jobs_end(patch, waiting, gpus, spec, settings))
+    assert found[0]["may_fit"] > 0
+    assert found[1] == found[0]
