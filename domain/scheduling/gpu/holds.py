@@ -148,19 +148,22 @@ def next_review(state: State, now: int) -> int | None:
     return _review_at(state, now).timer
 
 
-def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
-    """Why the refused `entity` holds no nodes; None if it holds some, is about to, or needs no hold."""
+def why_no_hold(state: State, entity: Entity, now: int, like: Entity | None = None) -> NoHold | None:
+    """Why the refused `entity` holds no nodes; None if it holds some, is about to, or needs no hold.
+
+    `like` is an entity that could hold the same nodes. Its search for them is used again.
+    """
     if (begin := begin_of_hold(state, entity)) is None:
         return NoHold(NoHoldReason.OFF)
     review = _review_at(state, now)
     if entity.name in state.gpu.holds or not review.needs_hold(entity):
         return None
-    if not fits_when_others_end(state, entity):
+    if not fits_when_others_end(state, like or entity):
         return NoHold(NoHoldReason.NEVER_FITS)
     if now < begin:
         is_paused = entity.name in state.gpu.setbacks.holds
         return NoHold(NoHoldReason.PASSED if is_paused else NoHoldReason.TOO_YOUNG, begin)
-    found = review.outcome_for(entity)
+    found = review.outcome_for(entity, like or entity)
     if isinstance(found, HoldChoice):
         return None
     if found.expected_end_us is None:
@@ -170,7 +173,10 @@ def why_no_hold(state: State, entity: Entity, now: int) -> NoHold | None:
 
 def fits_when_others_end(state: State, entity: Entity) -> bool:
     """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
-    return bool(Candidate(Forecast(state, state.at, entity.name), entity).soonest().room)
+    known = state.remembered(fits_when_others_end, state.position, dict[str, bool])
+    if entity.name not in known:
+        known[entity.name] = bool(Candidate(Forecast(state, state.at, entity.name), entity).soonest().room)
+    return known[entity.name]
 
 
 def _review_at(state: State, now: int) -> "_Review":
@@ -263,10 +269,10 @@ class _Review:
             return False
         return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
 
-    def outcome_for(self, entity: Entity) -> HoldChoice | NoHold:
+    def outcome_for(self, entity: Entity, like: Entity) -> HoldChoice | NoHold:
         """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
         self._finish()
-        return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(entity))
+        return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(like))
 
     def changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""

@@ -117,7 +117,7 @@ def _as_queued(case: Case, entity: Entity) -> Hashable:
     state, name = case.state, entity.name
     if entity.verdict is not LastOutcome.REJECTED or entity.is_short or refusals_of(state, entity):
         return None
-    if any(name in each for each in (state.gpu.setbacks.preemptions, state.gpu.vacancies)):
+    if any(name in each for each in (state.gpu.setbacks.preemptions, state.gpu.holds, state.gpu.vacancies)):
         return None
     if any(name in each.entities for each in reservations(state, case.now)):
         return None
@@ -139,6 +139,6 @@ def _first_as_logged(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Ca
 
 def _without_names(found: GroupAttempted) -> bytes:
     groups = [replace(each, group="") for each in found.groups]
-    shapes = [(replace(each, pods=(), group=None), len(each.pods)) for each in found.shapes]
+    shapes = [(replace(each, pods=()), len(each.pods)) for each in found.shapes]
     rest = found.outcome, found.fault, found.lean, found.preemption, found.victims, len(found.skipped)
     return msgspec.msgpack.encode((groups, shapes, rest))

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from ganger.domain.quota.admission import admit
+from ganger.domain.quota.admission import Admissions, admit
 from ganger.domain.quota.backlog import QueueBacklog
 from ganger.domain.quota.bids import bid_of
 from ganger.domain.quota.draft import QuotaDraft
@@ -147,3 +147,13 @@ def test_a_backlog_passes_over_no_workload_whose_bid_succeeds(drawn):
             backlog = QueueBacklog(draft.tree, one)
             backlog.add(whole)
             assert backlog.head(lowest) is whole or not bid_of(draft, whole, one).succeeds
+
+
+@given(trees(), st.randoms(use_true_random=True))
+def test_workloads_that_share_bids_and_cycles_are_admitted_as_if_asked_alone(drawn, random):
+    before, new = drawn
+    twins = [structs.replace(one, name=f"{one.name}-twin", created_us=random.randrange(4)) for one in new]
+    every = joined(before, [*new, *twins[:4]])  # two twins are not stored
+    shared, asked = Admissions(QuotaTree(every), None), [*every.workloads.values(), *twins[4:]]
+    random.shuffle(asked)
+    assert [shared.of(one) for one in asked] == [admit(every, one) for one in asked]

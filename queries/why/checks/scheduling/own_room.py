@@ -99,9 +99,9 @@ def _holds(case: Case, own: Reservation) -> Finding:
 def _holds_later(case: Case) -> Iterator[Finding]:
     """Only why it holds no nodes depends on the age of a job. The rest is the same for equal jobs."""
     first, unit = first_equal(case), case.unit
-    if first.once(_need_for_hold) is None or unit is None or (entity := unit.entity) is None:
+    if (need := first.once(_need_for_hold)) is None or unit is None or (entity := unit.entity) is None:
         return
-    found = why_no_hold(case.state, entity, case.now)
+    found = why_no_hold(case.state, entity, case.now, like=need.entity)
     if has_unlogged_holds(first) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
         yield _finding("holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
     elif found is not None:
