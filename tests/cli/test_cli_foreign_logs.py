@@ -169,7 +169,7 @@ def window(events: Events) -> list[bytes]:
         return Path("window").read_bytes().splitlines()
 
 
-@settings(max_examples=rounds(8, ci=30))
+@settings(max_examples=rounds(8, ci=100))
 @given(st.data())
 def test_a_window_has_all_that_it_refers_to(window: list[bytes], data: st.DataObject) -> None:
     header = json.loads(window[0])

@@ -147,7 +147,7 @@ def _settings() -> Iterator[None]:
         yield
 
 
-@settings(max_examples=rounds(6, ci=25))
+@settings(max_examples=rounds(6, ci=100))
 @given(st.data())
 def test_a_log_of_odd_objects_can_be_read(data: st.DataObject) -> None:
     objects = data.draw(mutated())

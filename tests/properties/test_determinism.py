@@ -12,6 +12,7 @@ from ganger.testing.determinism import (
 from ganger.testing.strategies import memory_clusters
 from support.objects.books import Lines, MemoryCluster, lines_of
 from support.objects.build import group, node, pod
+from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.processes
 
@@ -27,7 +28,7 @@ def log_of(book: MemoryCluster) -> Lines:
 
 
 def test_any_log(processes: Processes) -> None:
-    @settings(max_examples=settings().max_examples // 2)
+    @settings(max_examples=rounds(5, ci=100))
     @given(memory_clusters(min_size=15))
     def same_everywhere(book: MemoryCluster) -> None:
         assert_deterministic(log_of(book), processes)

@@ -71,7 +71,7 @@ def imported(log: EventLog, file: bytes) -> EventLog:
 
 
 @pytest.mark.sampled(every=2)
-@settings(max_examples=rounds(5, ci=20))
+@settings(max_examples=rounds(5, ci=100))
 @given(books(min_size=4, max_size=25), st.data())
 def test_a_window_is_as_the_whole_log_from_there_on(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject
@@ -89,9 +89,9 @@ def test_a_window_is_as_the_whole_log_from_there_on(
     assert log.begins_after() == begin
     assert encode_state(window.state) == encode_state(whole.state)
     for position in {begin, (begin + head.position) // 2, head.position}:
+        of_whole, of_window = whole.state_at(position), window.state_at(position)
         for kind in KINDS:
-            then = whole.shown_all(kind, state=whole.state_at(position))
-            assert window.shown_all(kind, state=window.state_at(position)) == then
+            assert window.shown_all(kind, state=of_window) == whole.shown_all(kind, state=of_whole)
     result = replay(StoredLog(log))
     assert (result.same, result.events) == (True, head.position - begin)
     again = io.BytesIO()
@@ -99,7 +99,7 @@ def test_a_window_is_as_the_whole_log_from_there_on(
     assert again.getvalue().partition(b"\n")[2] == out.getvalue().partition(b"\n")[2]
 
 
-@settings(max_examples=rounds(5, ci=20))
+@settings(max_examples=rounds(5, ci=100))
 @given(books(min_size=4, max_size=25), st.data())
 def test_a_redacted_log_decides_the_same_and_tells_no_name(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject

@@ -18,7 +18,7 @@ from support.objects.books import MemoryCluster
 from support.objects.small_clusters import play
 
 _CASES = settings().max_examples ** 2 // 16
-"""225 in CI, and a few while one works."""
+"""625 in CI, and a few while one works."""
 
 
 @settings(max_examples=_CASES)

@@ -40,7 +40,7 @@ def without_job(cluster, job):
 
 
 @seed(1)
-@settings(max_examples=rounds(15, ci=60), deadline=None)
+@settings(max_examples=rounds(15, ci=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):
     job = cluster.waiting[-1]

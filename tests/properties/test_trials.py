@@ -70,7 +70,7 @@ def outcome(live, edits):
     return evicted, trial.now, {key: (each.node, each.nominated) for key, each in trial.state.pods.items()}
 
 
-@settings(max_examples=rounds(30, ci=300), deadline=None)
+@settings(max_examples=rounds(30, ci=600), deadline=None)
 @given(st.data())
 def test_a_trial_ends_as_a_plain_run_does(store, data):
     live = busy_cluster(store, data.draw)
@@ -90,7 +90,7 @@ def test_a_trial_ends_as_a_plain_run_does(store, data):
         assert outcome(live, edits) == cheap
 
 
-@settings(max_examples=rounds(6, ci=80), deadline=None)
+@settings(max_examples=rounds(6, ci=150), deadline=None)
 @given(st.data(), st.booleans())
 def test_a_fork_and_its_origin_go_on_without_each_other(store, data, share_pods):
     live = busy_cluster(store, data.draw).apply(a_node(3)).delete("Node/n0").settle()

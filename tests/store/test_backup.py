@@ -93,7 +93,7 @@ def events_of(store: Store, name: str) -> list[StoredEvent]:
     return list(EventLog(store, name).read())
 
 
-@settings(max_examples=rounds(5, ci=20))
+@settings(max_examples=rounds(5, ci=100))
 @given(st.lists(st.tuples(st.sampled_from(["a", "b"]), any_drafts(max_size=4)), max_size=6))
 def test_a_backup_of_what_was_restored_is_the_same(
     tmp_path_factory: pytest.TempPathFactory, batches: list[tuple[str, list[Draft]]]

@@ -11,6 +11,7 @@ from ganger.domain.findings.finding import Effect, Finding, Quoted, Topic
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import JobCounts, shown_finding
 from ganger.queries.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
+from support.suite.rounds import rounds
 
 JOB = JobCounts(kind="Job", namespace="team", name="train", wanted=4, created=2, bound=2, running=2)
 SAID = Quoted(by="job-controller", reason="FailedCreate", message="exceeded quota: cap", since=1, last=1)
@@ -153,7 +154,7 @@ TEXTS = st.lists(st.sampled_from(["a", "node", "x" * 40, "y" * 130]), min_size=1
 REMEDIES = st.builds(change, TEXTS, commands=st.lists(st.just("kubectl"), max_size=25).map(tuple))
 
 
-@settings(max_examples=40, deadline=None)
+@settings(max_examples=rounds(40, ci=100), deadline=None)
 @given(
     st.lists(st.lists(TEXTS, min_size=1, max_size=4), min_size=1, max_size=7),
     st.lists(TEXTS, max_size=2),

@@ -79,7 +79,7 @@ def test_a_new_observer_after_each_observation_tells_the_same(
 
 @pytest.mark.sampled(every=2)
 @given(path=st.sampled_from(PATHS), data=st.data())
-@settings(max_examples=rounds(5, ci=20))
+@settings(max_examples=rounds(5, ci=100))
 def test_restarts_change_no_byte_of_the_log(
     new_log: Callable[[], EventLog], path: Path, data: st.DataObject
 ) -> None:

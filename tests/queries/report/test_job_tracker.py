@@ -32,6 +32,7 @@ from support.objects.job_objects import batch_job, made, owned
 from support.paths import TESTS
 from support.questions.creating import CREATED, spec_of, thing
 from support.running.observed import FOREIGN, RECORDINGS, added, observed, read_changes
+from support.suite.rounds import rounds
 
 DAY = RECORDINGS / "clusters" / "kueue-day"
 BEGIN = parse_rfc3339(CREATED)
@@ -130,7 +131,7 @@ def test_a_record_of_kueue_agrees_with_what_its_kubelets_noted():
     assert allocatable(capacity) == 64
 
 
-@settings(max_examples=15)
+@settings(max_examples=rounds(15, ci=100))
 @given(st.data())
 def test_saving_at_any_event_changes_nothing(data):
     cuts = data.draw(st.lists(st.integers(0, len(day())), max_size=12))

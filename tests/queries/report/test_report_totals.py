@@ -16,6 +16,7 @@ from ganger.queries.report.summary import summary_of
 from ganger.queries.report.totals import GROUPINGS
 from ganger.queries.report.waits import size_of
 from ganger.replay.planning.waits import wait_seconds
+from support.suite.rounds import rounds
 
 H = 3600 * SECOND
 
@@ -129,7 +130,7 @@ def _sums(group):
     return group.jobs, group.not_started, group.preemptions, group.gpu_hours, *astuple(group.wait_hours)
 
 
-@settings(max_examples=60)
+@settings(max_examples=rounds(60, ci=100))
 @given(_projections(), st.sampled_from(GROUPINGS), st.integers(0, 22))
 def test_groups_and_adjacent_windows_add_up(projection, by, cut):
     reports = [report_of(projection, by=by, **edge) for edge in ({}, {"until": cut * H}, {"since": cut * H})]
@@ -140,7 +141,7 @@ def test_groups_and_adjacent_windows_add_up(projection, by, cut):
     assert reports[0].total.jobs == len(projection.jobs)
 
 
-@settings(max_examples=60)
+@settings(max_examples=rounds(60, ci=100))
 @given(_projections(), st.sampled_from(["a", "ab"]))
 def test_gpu_hours_are_those_counted_hour_by_hour(projection, shown):
     def gpus(jobs, field, at):

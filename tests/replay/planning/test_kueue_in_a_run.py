@@ -19,6 +19,7 @@ from ganger.replay.planning.waits import wait_seconds
 from ganger.replay.simulating.traces import GPU, Job, Trace
 from ganger.testing.manifests import node
 from ganger.worker.clocks import START
+from support.suite.rounds import rounds
 
 RECLAIM, BY_PRIORITY = {"reclaimWithinCohort": "Any"}, {"withinClusterQueue": "LowerPriority"}
 JOB_SET = "jobset.sigs.k8s.io"
@@ -240,14 +241,14 @@ JOBS = st.lists(
 ).map(lambda jobs: sorted(jobs, key=lambda each: each[-1].submit_s))
 
 
-@settings(max_examples=25)
+@settings(max_examples=rounds(25, ci=100))
 @given(JOBS)
 def test_unlimited_quota_changes_no_wait(jobs):
     load = load_of([queue(name, 10**6, preemption=RECLAIM | BY_PRIORITY) for name in "abc"], jobs, nodes=3)
     assert run(load) == run(replace(load, queues=()))
 
 
-@settings(max_examples=60)
+@settings(max_examples=rounds(60, ci=100))
 @given(JOBS, st.data(), st.booleans(), SMALL)
 def test_no_admission_exceeds_quota_and_what_may_be_borrowed(jobs, data, is_fair, evict_s):
     quotas = {name: data.draw(st.tuples(*[st.integers(0, 12)] * 3)) for name in "abc"}

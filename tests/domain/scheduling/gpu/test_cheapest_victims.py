@@ -10,6 +10,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu import cheapest_victims
 from ganger.testing.manifests import budget, composite, node, priority_class, within
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.suite.rounds import rounds
 
 HOST = "kubernetes.io/hostname"
 WHOLE = {"disruptionMode": {"all": {}}}
@@ -137,7 +138,7 @@ def jobs(draw):
     return found
 
 
-@settings(max_examples=60)
+@settings(max_examples=rounds(60, ci=100))
 @given(
     jobs(),
     st.sampled_from([2, 4, 8]),

@@ -16,6 +16,7 @@ from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.testing.manifests import configuration
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.suite.rounds import rounds
 
 
 def job_in(namespace, name, gpus, pods=1, **spec):
@@ -129,7 +130,7 @@ _JOBS = st.tuples(
 )
 
 
-@settings(max_examples=20)
+@settings(max_examples=rounds(20, ci=100))
 @given(st.lists(_JOBS, min_size=6, max_size=14), st.sampled_from(["fair", "fair", "smallest"]))
 def test_the_next_attempt_is_the_one_that_trying_every_gang_finds(jobs, order):
     cluster = CheckedCluster(*nodes(2), order=order, holdAfter="10s", holdFactor=0)

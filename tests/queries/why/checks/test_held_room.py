@@ -192,7 +192,7 @@ _STEPS = st.tuples(
 )
 
 
-@settings(max_examples=rounds(3, ci=15))
+@settings(max_examples=rounds(3, ci=100))
 @given(steps=st.lists(_STEPS, min_size=2, max_size=6))
 def test_any_answer_agrees_with_the_reservations(new_log, steps):
     memory = GpuCluster(*nodes(3), holdAfter="10s", holdFactor=0, releaseShortGangAfter="15s")

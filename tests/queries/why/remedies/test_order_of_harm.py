@@ -51,7 +51,7 @@ def test_in_saved_clusters_what_stops_a_pod_is_last(name):
             )
 
 
-@settings(max_examples=rounds(8, ci=25), deadline=None)
+@settings(max_examples=rounds(8, ci=100), deadline=None)
 @given(st.lists(st.tuples(st.integers(1, 8), st.booleans()), min_size=1, max_size=3), st.integers(1, 8))
 def test_in_random_clusters_what_stops_a_pod_is_last(used, asked):
     objects = [pod("train", gpu=asked)]

@@ -552,7 +552,7 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
 
 
 @settings(
-    max_examples=rounds(6, ci=20),
+    max_examples=rounds(6, ci=100),
     suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
 )
 @given(batches=crowded())
