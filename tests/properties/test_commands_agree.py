@@ -111,9 +111,10 @@ def test_mixed_clusters(drawn: tuple[tuple[str, list[Manifest], object], ...], i
     shared = {(each["kind"], each["metadata"]["name"]): each for way in ways for each in supply(way)}
     changes = added(*shared.values(), *(each for _, objects, _ in drawn for each in objects))
     with TemporaryDirectory() as folder, observed(Path(folder), changes, listed=is_listed) as cluster:
-        rows = [job.row for job in jobs_of(cluster)]
+        found = jobs_of(cluster)
+        rows = [job.row for job in found]
         assert [(row.exact_gpus, row.stage, row.started is not None) for row in rows] == [
             truth for _, _, truth in drawn
         ]
         assert metrics_of(cluster)["ganger_allocatable_gpus"] == sum(WAYS[way].cards for way in ways)
-        assert disagreements(cluster) == []
+        assert disagreements(cluster, found) == []

@@ -26,6 +26,7 @@ from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import pod, within
 from ganger.testing.profiles import gpu_policies
 from support.objects.gpu_cluster import HIGH, job, nodes
+from support.suite.rounds import rounds
 
 TEAMS = st.sampled_from(["default", "other"])
 JOBS = st.fixed_dictionaries(
@@ -155,8 +156,8 @@ def test_the_machine_sees_backfill(sqlite_store):
     ]  # the longer job only once the estimate has grown
 
 
-@pytest.mark.parametrize(("machine", "divisor"), [(Crowded, 3), (Draining, 5)], ids=["Crowded", "Draining"])
-def test_the_policy_keeps_its_promises(machine, divisor, sqlite_store):
-    examples = max(4, settings().max_examples // divisor)
+@pytest.mark.parametrize("machine", [Crowded, Draining])
+def test_the_policy_keeps_its_promises(machine, sqlite_store):
+    examples = rounds(4, ci=100)
     quick = settings(max_examples=examples, stateful_step_count=15, suppress_health_check=list(HealthCheck))
     run_state_machine_as_test(lambda: machine(sqlite_store), settings=quick)

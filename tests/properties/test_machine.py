@@ -16,6 +16,7 @@ from support.comparing.beside import Beside
 from support.objects.books import times_told
 from support.objects.build import START
 from support.objects.strategies import actions
+from support.suite.rounds import rounds
 
 
 class BesideTheModel(ClusterMachine):
@@ -50,11 +51,10 @@ class BesideTheModel(ClusterMachine):
 
 def run(machine: type[ClusterMachine], store: Store) -> None:
     on_a_server = store.url.get_backend_name() != "sqlite"
-    profile = settings()
     run_state_machine_as_test(
         lambda: machine(store),
         settings=settings(
-            max_examples=max(4, profile.max_examples // (10 if on_a_server else 2)),
+            max_examples=rounds(4, ci=10) if on_a_server else rounds(5, ci=100),
             stateful_step_count=30,
             suppress_health_check=list(HealthCheck),
         ),

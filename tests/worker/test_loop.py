@@ -31,6 +31,7 @@ from ganger.worker.loop import Worker
 from support.objects.books import missed_retries
 from support.objects.build import START, Manifest, group, node, pod
 from support.objects.strategies import CLASSES, Action, actions, perform
+from support.suite.rounds import rounds
 
 _streams = count(1)
 
@@ -349,7 +350,7 @@ def test_whatever_others_write_between_decision_and_commit(shared_store: Store) 
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 
     @given(st.lists(actions(), min_size=3, max_size=10), st.lists(actions(), min_size=1, max_size=6))
-    @settings(max_examples=settings().max_examples // (5 if on_a_server else 1))
+    @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
     def holds(first: list[Action], moves: list[Action]) -> None:
         _whatever_others_write(
             SearchContext(shared_store, *CLASSES, node("n0", cpu="4"), *GANG), first, moves

@@ -34,6 +34,7 @@ from ganger.worker.loop import Limits, Worker
 from support.objects.books import missed_retries
 from support.objects.build import START, Manifest, group, node, pod
 from support.objects.strategies import CLASSES, Action, actions, perform, priority_class
+from support.suite.rounds import rounds
 
 _streams = count(1)
 
@@ -323,7 +324,7 @@ def test_a_run_leaves_the_log_of_single_commits(shared_store: Store) -> None:
     asked = st.lists(actions(), min_size=1, max_size=8)
 
     @given(st.lists(st.tuples(asked, st.sampled_from([0, 1, 60])), min_size=1, max_size=4), st.data())
-    @settings(max_examples=settings().max_examples // (5 if on_a_server else 1))
+    @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
     def holds(story: list[tuple[list[Action], int]], data: st.DataObject) -> None:
         begin = [*CLASSES, node("n0", cpu="4"), *GANGS]
         single, together = SearchContext(shared_store, *begin), SearchContext(shared_store, *begin)
@@ -348,7 +349,7 @@ def test_whoever_writes_in_a_run_and_whenever(shared_store: Store) -> None:
     on_a_server = shared_store.url.get_backend_name() != "sqlite"
 
     @given(st.lists(actions(), max_size=8), st.lists(st.tuples(actions(), st.integers(1, 4)), min_size=1))
-    @settings(max_examples=settings().max_examples // (5 if on_a_server else 1))
+    @settings(max_examples=rounds(2 if on_a_server else 10, ci=100))
     def holds(first: list[Action], moves: list[tuple[Action, int]]) -> None:
         at = SearchContext(shared_store, *CLASSES, node("n0", cpu="4"), *GANGS)
         for action in first:

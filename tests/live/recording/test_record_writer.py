@@ -108,7 +108,7 @@ def test_a_list_of_what_is_known_tells_nothing(path: Path) -> None:
 
 @EACH_RECORDING
 @given(data=st.data())
-@settings(max_examples=rounds(2, ci=3))
+@settings(max_examples=rounds(2, ci=100))
 def test_nothing_is_remembered_of_objects_that_are_gone(path: Path, data: st.DataObject) -> None:
     """Events can name objects that never come. They are limited by their number."""
     observations = [each for each in _recording(path) if each.kind != "Event"]

@@ -81,7 +81,7 @@ def run(store, statement):
         return connection.exec_driver_sql(statement).rowcount
 
 
-@settings(max_examples=rounds(3, ci=5))
+@settings(max_examples=rounds(3, ci=100))
 @given(data=st.data())
 def test_a_projection_that_is_kept_equals_one_that_is_folded(new_log, batches, data):
     log, done = new_log(), 0

@@ -70,8 +70,9 @@ def metrics_of(cluster: Cluster) -> Counter[str]:
     return found
 
 
-def disagreements(cluster: Cluster) -> list[str]:
-    jobs = jobs_of(cluster)
+def disagreements(cluster: Cluster, jobs: list[Job] | None = None) -> list[str]:
+    """A caller that has `jobs_of(cluster)` already can give them."""
+    jobs = jobs or jobs_of(cluster)
     return [
         *(f"{job.case.ref.subject}: {each}" for job in jobs for each in _of_job(job)),
         *_of_sums(cluster, jobs),
