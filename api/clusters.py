@@ -17,6 +17,7 @@ from ganger.api.errors import bad_value
 from ganger.api.kubernetes.watch_stream import Broadcast
 from ganger.api.log_stream import Tail
 from ganger.api.metrics import Metrics
+from ganger.api.pages.kept_answers import KeptAnswers
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
 from ganger.queries.why.kept_help import KeptHelp
@@ -51,6 +52,7 @@ class Served:
     broadcast: Broadcast
     help: KeptHelp
     trials: HelpTrials
+    pages: KeptAnswers
     names: NameIndex = field(default_factory=NameIndex)
     user: str | None = None
 
@@ -178,7 +180,8 @@ class Clusters:
         """`cluster` with new followers, and without kept answers."""
         tail = Tail(self.store, cluster.log.stream)
         kept = KeptHelp(cluster)
-        return Served(cluster, cluster.log, requests, tail, Broadcast(cluster, tail), kept, HelpTrials(kept))
+        broadcast, pages = Broadcast(cluster, tail), KeptAnswers(cluster)
+        return Served(cluster, cluster.log, requests, tail, broadcast, kept, HelpTrials(kept), pages)
 
     def _check_open(self, _position: int) -> None:
         """Raise StoreUnavailable once the server ends, so that it need not wait for the check of a long

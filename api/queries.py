@@ -75,6 +75,12 @@ def state_in(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
         yield cluster.state, cluster.clock.now()
 
 
+def state_apart(cluster: Cluster, at: str | None) -> tuple[State, int]:
+    """As `state_in`, for slow work, which the scheduler must not wait for. The State is the caller's own."""
+    with state_in(cluster, at) as (state, now):
+        return state.fork(share_pods=False) if at is None else state, now
+
+
 @contextmanager
 def state_for(request: Request, cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
     """As `state_in`, for a context that asks for the user's rights. The scheduler must not wait for those."""

@@ -95,9 +95,13 @@ class UserAccess:
         if not self.opens(cluster):
             raise Forbidden(f'forbidden: User "{self.user}" has no rights in the cluster "{cluster}"')
 
+    def answers(self) -> dict[Right, bool]:
+        """Each right that was asked about so far, and whether the user has it."""
+        return self._answers.copy()
+
     def granted(self) -> list[Right]:
         """The rights on which the answer to the request relies so far."""
-        return [right for right, has in self._answers.copy().items() if has]
+        return [right for right, has in self.answers().items() if has]
 
 
 UNRESTRICTED: Final = UserAccess(None)

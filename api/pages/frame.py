@@ -14,16 +14,20 @@ from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import existing
 from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
 from ganger.api.errors import bad_parameter, bad_value, ganger_error
+from ganger.api.pages.kept_answers import KeptAnswers
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED
 from ganger.api.pages.live import WHOLE_CLUSTER
+from ganger.api.pages.names import Names
 from ganger.api.pages.templating import PageInParts, html, part
 from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
 from ganger.live.advising.missing_rights import summed_up
+from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.queries.past.gaps import not_watched_at
+from ganger.queries.past.group_titles import GroupTitles
 from ganger.queries.past.timeline import DAY
 from ganger.queries.quota.tree import has_queues
 from ganger.queries.times.moments import FORMS, Moment, is_moment, written_in_utc
@@ -33,7 +37,7 @@ from ganger.worker.error_status import status_code
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
 
-_OF_VIEW = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort")
+_OF_VIEW = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort", "check")
 """The parameters of the chart and of the list of jobs, which stay when the moment changes."""
 
 
@@ -103,7 +107,13 @@ class PageFrame:
         self.now = Links(request, None)
         self.chosen = _given(request, "at", "level", *_OF_VIEW)
         self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
-        self._values |= {"changed": self.changed, "has_queues": has_queues(state)}
+        self.has_queues = has_queues(state)
+        queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
+        self.names = Names(
+            GroupTitles(cluster), Links(request, at), frozenset(queues if self.sees_all else ())
+        )
+        self._values |= {"changed": self.changed, "has_queues": self.has_queues, "names": self.names}
+        self.has_workloads = self._values["has_workloads"] = bool(queues)
         if state.observed is not None and self.sees_all:  # they can quote files and kubectl
             self._values["unread"] = summed_up(state.observed.lacks)
         is_over = at is None and state.position > 0 and now - state.at > DAY
@@ -126,6 +136,19 @@ class PageFrame:
         """Give `parameters` of the request to the templates. To hide a name there would confirm a guess."""
         self._values |= parameters
 
+    def keep(self, *names: str) -> None:
+        """These parameters of the request stay in the page's own links, and when the moment changes."""
+        self.chosen |= _given(self._request, *names)
+        self._values["of_view"] = _given(self._request, *_OF_VIEW, *names)
+
+    def begin_lists(self, offsets: Mapping[str, int]) -> None:
+        """For a page with several lists: by its parameter, how many items of each are left out."""
+        self._values["offsets"] = offsets
+
+    def within_s(self, kept: KeptAnswers) -> float | None:
+        """The seconds that a slow part may take. With `check=all`, the user waits for all of it."""
+        return None if self.chosen.get("check") == "all" else kept.patience_s
+
     def changed(self, query: Mapping[str, object]) -> str:
         """The link to this page with other parameters. The rest of those in `chosen` stay."""
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
@@ -140,13 +163,16 @@ class PageFrame:
 
         The status of the page is sent by then. So if `find` fails, the template has only its `error`.
         """
+
+        def whole() -> str:
+            return part(template, self._values | page_values(self._request, {"error": "", **find()}))
+
         try:
             async with slots_of(self._request).questions.taken(self._request):
-                values = await run_in_threadpool(lambda: page_values(self._request, {"error": "", **find()}))
+                return await run_in_threadpool(whole)
         except GangerError as error:
             await ganger_error(self._request, error)  # logs errors of the server
-            values = await _error_values(self._request, error)
-        return part(template, self._values | values)
+            return part(template, self._values | await _error_values(self._request, error))
 
 
 def page_without_moment(request: Request, template: str, **values: object) -> Response:
@@ -170,6 +196,7 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
         "of_view": _given(request, *_OF_VIEW),
         "kinds": LISTED,
         "has_queues": False,
+        "has_workloads": False,
         "is_saved": request.app.state.clusters.is_saved,
         "position": None,
         "stream": None,

@@ -46,9 +46,10 @@ def _gantt(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[st
     begin = max(first, since - max((end - since) // 16, _BEFORE))
     most = sorted(found.held, key=lambda each: -_use(each, since, end))[:ROWS]
     rows = {each: _row(page, each, own.namespace) for each in found.held}
+    job = own.subject if answer.job is None else answer.job.subject
     own_row = BarRow(
-        own.name,
-        page.now.of(own.subject),
+        name_of(job, own.namespace),
+        page.now.of(job),
         "this job",
         [Period("waits", since, None if until is None else end)],
         own=True,
@@ -64,7 +65,8 @@ def _gantt(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[st
         "waited": None if started is None else started - since,
         "started": last and last.time,
         "refusals": [] if answer.entity else [each for each in found.attempts if each.outcome != SCHEDULED],
-        "subject": own.subject,
+        "subject": job,
+        "is_job": job != own.subject,
     }
 
 
@@ -78,7 +80,7 @@ def _row(page: PageFrame, held: NodesHeld, namespace: str | None) -> BarRow:
     started = parse_rfc3339(held.since)
     return BarRow(
         name=name_of(held.workload or held.object, namespace),
-        link=page.now.of(held.object),
+        link=page.now.of(page.names.titles.job_of(held.object)),
         note=amount_with_unit(held.amount, held.resource),
         periods=[
             Period("waits", parse_rfc3339(held.created), started),

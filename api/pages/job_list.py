@@ -1,31 +1,41 @@
 """The list on the first page: the jobs of `why -A`, and then those that run."""
 
 from collections import Counter
-from collections.abc import Callable, Mapping
-from typing import Final, NamedTuple
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final, Literal, NamedTuple
 
 from fastapi import Request
 from pydantic import BaseModel, Field
 
-from ganger.api.pages.frame import At
+from ganger.api.auth.access import access_of
+from ganger.api.auth.rights import Right
+from ganger.api.clusters import Served
+from ganger.api.pages.frame import At, PageFrame
 from ganger.api.pages.key_figures import KeyFigure
+from ganger.api.pages.longest_waits import waits_of_log
+from ganger.api.pages.paging import page_of
+from ganger.api.pages.sorting import sorted_by
 from ganger.api.routers.overview import seen_overview
 from ganger.domain.explaining.waiting.contention import started
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration
-from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, gpu_noun, number_of
-from ganger.queries.overview_items import UnstartedJob
-from ganger.queries.times.moments import Moment
+from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_gpus import gpus_of_pods
 from ganger.queries.why.checks.started import counts_of
-from ganger.worker.cluster import Cluster
 
 JOBS: Final = 50
 """Most jobs on one page."""
+
+RUNNING: Final = "running"
+"""The value of `cause` for the jobs that have none."""
+
+_KEPT_US: Final = 120 * SECOND
+"""For so long, other pages and orders of the list use the last check."""
 
 
 class JobsQuery(BaseModel):
@@ -35,6 +45,7 @@ class JobsQuery(BaseModel):
     namespace: str = ""
     cause: str = ""
     sort: str = "age"
+    check: Literal["", "all"] = ""
     after: int = Field(0, ge=0)
 
 
@@ -45,6 +56,9 @@ class _Row(NamedTuple):
     age: int | None
     gpus: float
     cause: ShownFinding | None = None
+
+    def later_by(self, time: int) -> "_Row":
+        return self if self.age is None else self._replace(age=self.age + time)
 
     @property
     def gpu_figure(self) -> str:
@@ -72,47 +86,100 @@ ORDERS: Final[Mapping[str, Callable[[_Row], tuple[float | str, ...]]]] = {
 }
 
 
-def job_list(
-    request: Request, cluster: Cluster, moment: Moment, query: JobsQuery, in_use: list[KeyFigure]
-) -> dict[str, object]:
-    """The values of `job_list.html`. Its counts are those of the namespace, whichever cause is chosen."""
-    running: list[_Row] = []
+class _Checked(NamedTuple):
+    """The result of checking all jobs. The ages of the rows are those at the time of `jobs`.
 
-    def note(case: Case) -> None:
-        if case.job.bound:  # it has not ended
-            running.append(_running(case))
+    It holds for each user with the same `rights`.
+    """
 
-    jobs = seen_overview(request, cluster, moment if query.at else None, query.namespace or None, note)
-    now = parse_rfc3339(jobs.at.time)
-    waiting = [_waiting(each, now) for each in jobs.items]
-    chosen = [row for row in waiting if row.cause and query.cause in ("", row.cause.code)]
-    key, is_reversed = ORDERS[query.sort.removeprefix("-")], query.sort.startswith("-")
-    parts = (chosen, [] if query.cause else running)
-    rows = [row for part in parts for row in sorted(part, key=key, reverse=is_reversed)]
-    shown = rows[query.after : query.after + JOBS]
-    figures = [KeyFigure(str(len(running)), number_of(len(running), "job runs", "jobs run")), *in_use]
-    if ages := [row.age for row in waiting if row.age is not None]:
-        figures.insert(0, KeyFigure(duration(max(ages)), "is the longest wait"))
+    jobs: UnstartedJobs
+    rows: Sequence[_Row]
+    rights: Mapping[Right, bool]
+
+
+class FirstPage:
+    """The parts of the first page that depend on its jobs, in the order in which they are made."""
+
+    def __init__(self, request: Request, served: Served, page: PageFrame, query: JobsQuery) -> None:
+        self._request, self._served, self._page, self._query = request, served, page, query
+        self._nothing_waits = False
+
+    def job_list(self, in_use: list[KeyFigure]) -> dict[str, object]:
+        """The values of `job_list.html`. Its counts are those of the namespace, whichever cause is chosen."""
+        query, (jobs, every, _) = self._query, self._checked()
+        waiting, running = [row for row in every if row.cause], [row for row in every if not row.cause]
+        self._nothing_waits = not (waiting or jobs.unchecked)
+        chosen = [row for row in waiting if row.cause and query.cause in ("", row.cause.code)]
+        parts = (chosen, running if query.cause in ("", RUNNING) else [])
+        rows = [row for part in parts for row in sorted_by(part, ORDERS, query.sort)]
+        shown, pages = page_of(rows, query.after, JOBS)
+        return {
+            "total": len(waiting),
+            "unchecked": jobs.unchecked,
+            "verb": jobs.verb,
+            "has_read_pods": jobs.has_read_pods,
+            "if_empty": jobs.if_empty,
+            "not_looked_at": jobs.not_looked_at,
+            "lacks": jobs.lacks,
+            "guessed": jobs.guessed,
+            "is_whole": jobs.is_whole,
+            "figures": [*_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
+            "causes": list(Counter(row.cause.code for row in waiting if row.cause).items()),
+            "runs": len(running),
+            "namespaces": sorted({row.job.namespace for row in every}),
+            "waiting": [row for row in shown if row.cause],
+            "running": [row for row in shown if not row.cause],
+            "pages": pages,
+        }
+
+    def longest_waits(self) -> dict[str, object]:
+        """The values of `longest_waits.html`, which is empty unless `job_list` has found no waiting job."""
+        if not self._nothing_waits:
+            return {"longest": None}
+        only = self._query.namespace  # the route's rule has checked that one
+        is_shown = only.__eq__ if only else access_of(self._request).sees
+        return waits_of_log(self._served.cluster, self._served.pages, self._page, is_shown)
+
+    def _checked(self) -> _Checked:
+        """The last check, if the log has not changed since. Causes also change with time, but slowly."""
+        query, page, kept = self._query, self._page, self._served.pages
+        access, within_s = access_of(self._request), page.within_s(kept)
+        key = access.user, query.namespace, query.at is None, within_s
+        is_browsing = bool(self._request.query_params.keys() & {"after", "sort", "cause"})
+        last: _Checked | None = kept.job_lists.get((*key, page.position))
+        if last is not None and all(access.has(right) == has for right, has in last.rights.items()):
+            age = page.moment.now - parse_rfc3339(last.jobs.at.time)
+            if age == 0 or (is_browsing and query.at is None and 0 < age <= _KEPT_US):
+                return last._replace(rows=[row.later_by(age) for row in last.rows])
+        checked = self._check(within_s)
+        kept.job_lists.put((*key, checked.jobs.at.position), checked)
+        return checked
+
+    def _check(self, within_s: float | None) -> _Checked:
+        running: list[_Row] = []
+
+        def note(case: Case) -> None:
+            if case.job.bound:  # it has not ended
+                running.append(_running(case))
+
+        moment, only = self._page.moment if self._query.at else None, self._query.namespace or None
+        jobs = seen_overview(self._request, self._served.cluster, moment, only, note, within_s)
+        now = parse_rfc3339(jobs.at.time)
+        return _Checked(
+            jobs,
+            [*(_waiting(each, now) for each in jobs.items), *running],
+            access_of(self._request).answers(),
+        )
+
+
+def _figures(waiting: Sequence[_Row], running: Sequence[_Row], *, is_partial: bool) -> Iterator[KeyFigure]:
+    """If some jobs were not checked, each number can be larger."""
+    more = "+" if is_partial else ""
     if gpus := sum(row.gpus for row in waiting):
-        figures.insert(0, KeyFigure(gpu_figure(gpus), f"{gpu_noun(gpus)} requested and waiting"))
-    return {
-        "total": len(waiting),
-        "verb": jobs.verb,
-        "has_read_pods": jobs.has_read_pods,
-        "if_empty": jobs.if_empty,
-        "not_looked_at": jobs.not_looked_at,
-        "lacks": jobs.lacks,
-        "guessed": jobs.guessed,
-        "is_whole": jobs.is_whole,
-        "figures": figures,
-        "causes": list(Counter(each.code for each in jobs.items).items()),
-        "namespaces": sorted({row.job.namespace for row in (*waiting, *running)}),
-        "waiting": [row for row in shown if row.cause],
-        "running": [row for row in shown if not row.cause],
-        "rows": len(rows),
-        "after": query.after,
-        "step": JOBS,
-    }
+        yield KeyFigure(gpu_figure(gpus) + more, f"{gpu_noun(gpus)} requested and waiting")
+    if ages := [row.age for row in waiting if row.age is not None]:
+        yield KeyFigure(duration(max(ages)) + more, "is the longest wait")
+    yield KeyFigure(f"{len(running)}{more}", number_of(len(running), "job runs", "jobs run"))
 
 
 def _waiting(job: UnstartedJob, now: int) -> _Row:

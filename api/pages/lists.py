@@ -1,16 +1,14 @@
 """Objects of a kind as rows, by namespace and name."""
 
-from collections.abc import Callable, Mapping
+from bisect import bisect_right
+from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
+from ganger.api.pages.paging import Pager, page_of
 from ganger.domain.explaining.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
-from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.taints import NOT_READY_TAINTS, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import lacks_other_namespaces
 
 LISTED = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
 """The kinds that have a list."""
@@ -26,23 +24,22 @@ class Row(NamedTuple):
 
 
 class Listing(NamedTuple):
-    """A page of a list; `heads` are the headers of the cells, `next` is the key after which the next page
-    begins."""
+    """A page of a list; `heads` are the headers of the cells."""
 
     heads: tuple[str, ...]
     rows: tuple[Row, ...]
-    next: str | None
+    pages: Pager
 
 
 class MemberNames(NamedTuple):
-    """The members of a group, or the Pods on a node: `total` of them, and the first `subjects`."""
+    """A page of the members of a group, or of the Pods on a node."""
 
     what: str
-    total: int
-    subjects: tuple[str, ...]
+    subjects: Sequence[str]
+    pages: Pager
 
 
-def members_of(state: State, kind: Kind, key: str, *, limit: int) -> MemberNames:
+def members_of(state: State, kind: Kind, key: str, *, after: int, limit: int) -> MemberNames:
     """The Pods of a PodGroup or on a node, or the groups right below a composite; at most `limit`
     subjects."""
     what = "Pod"
@@ -57,19 +54,24 @@ def members_of(state: State, kind: Kind, key: str, *, limit: int) -> MemberNames
             found = [f"{POD.name}/{pod.key}" for pod in on_it]
         case _:
             found = []
-    return MemberNames(what, len(found), tuple(found[:limit]))
+    return MemberNames(what, *page_of(found, after, limit))
 
 
 def listing(
     state: State, kind: Kind, now: int, *, after: str, limit: int, sees: Callable[[str], bool]
 ) -> Listing:
-    """At most `limit` objects that the user `sees` after the key `after`, with their lanes at `now` (µs)."""
+    """At most `limit` objects that the user `sees` after the key `after`, with their lanes at `now` (µs).
+
+    A key, unlike a number, stays at its place while objects before it come and go.
+    """
     heads, keys, row = _LISTS[kind.name]
-    if kind.name == NODE.name and lacks_other_namespaces(state, for_certain=True):
-        heads = ("Pods, at least", "free, at most")
-    found = sorted(key for key in keys(state) if key > after and sees(f"{kind.name}/{key}"))
-    rows = tuple(Row(f"{kind.name}/{key}", key, *row(state, key, now)) for key in found[:limit])
-    return Listing(heads, rows, found[limit - 1] if len(found) > limit else None)
+    found = sorted(key for key in keys(state) if sees(f"{kind.name}/{key}"))
+    shown, pages = page_of(found, bisect_right(found, after), limit)
+    moves = [
+        (name, found[count - 1] if isinstance(count, int) and count else "") for name, count in pages.moves
+    ]
+    rows = tuple(Row(f"{kind.name}/{key}", key, *row(state, key, now)) for key in shown)
+    return Listing(heads, rows, pages._replace(moves=moves))
 
 
 _Cells = tuple[str, tuple[str, ...]]
@@ -116,26 +118,6 @@ def _pod_state(state: State, pod: Pod, now: int) -> str:
     return pod.phase if lane is None else lane.value
 
 
-def _node(state: State, key: str, _: int) -> _Cells:
-    facts, used = state.nodes.facts(key), state.nodes.used(key)
-    free = ", ".join(
-        f"{quantity_of(resource, int(amount) - used.get(resource, 0))} {resource}"
-        for resource, amount in facts.allocatable.items()
-        if resource != "pods"
-    )
-    return _node_state(facts), (str(used["pods"]), free)
-
-
-def _node_state(facts: NodeFacts) -> str:
-    """The gravest reason for which the node refuses Pods, or `open`."""
-    refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
-    if refusing.intersection(NOT_READY_TAINTS):
-        return "NotReady"
-    if facts.unschedulable:
-        return "cordoned"
-    return "tainted" if refusing else "open"
-
-
 def _lane(state: State, entity: str, now: int, *, started: bool) -> str:
     """The lane in which `entity` waits. If it does not wait: `started`, or nothing."""
     waiting = state.queue.entities.get(entity)
@@ -165,5 +147,4 @@ _LISTS: Mapping[
         _composite,
     ),
     POD.name: (("node", "group", "priority"), lambda state: state.pods, _pod),
-    NODE.name: (("Pods", "free"), lambda state: state.node_records, _node),
 }

@@ -4,11 +4,18 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.api.pages.frame import PageFrame
+from ganger.domain.explaining.figures import LogMoment, ObjectRef
 from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.past.group_titles import GroupTitles
 from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.planned_pods import planned
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16
@@ -32,18 +39,65 @@ class DrawnRack(NamedTuple):
     nodes: Sequence[MappedNode]
 
 
-async def map_part(cluster: Cluster, page: PageFrame, explanation: Explanation) -> str:
-    """What the object of `explanation` finds on each node; an empty section if no Pod of it waits or runs."""
+class _Planned(NamedTuple):
+    """What a map needs to know of Pods that are yet to be made."""
+
+    object: ObjectRef
+    at: LogMoment
+    cause: None = None
+
+
+async def map_part(
+    cluster: Cluster, page: PageFrame, explanation: Explanation, job: Ref | None = None
+) -> str:
+    """What the object of `explanation` finds on each node; an empty section if no Pod of it waits or runs.
+
+    For a `job` that has not started and lacks Pods, it is what these would find.
+    """
 
     def values() -> dict[str, object]:
         state = cluster.state_at(page.position)
-        found, attempt = node_map(state, explanation), explanation.attempt
+        to_come = (
+            None if job is None else _planned_map(Case(cluster, state, page.moment.now, job), explanation)
+        )
+        found, attempt = to_come or node_map(state, explanation), explanation.attempt
         is_later = (
             found.needed and state.policy is None and attempt is not None and attempt.position < page.position
         )
-        return {**map_values(found), "attempt": attempt if is_later else None, "position": page.position}
+        return {
+            **map_values(_with_jobs(found, page.names.titles)),
+            "attempt": attempt if is_later else None,
+            "position": page.position,
+            "is_planned": to_come is not None,
+        }
 
     return await page.later_part("map.html", values)
+
+
+def _planned_map(case: Case, explanation: Explanation) -> NodeMap | None:
+    """None if the job has started or has all its Pods, or if they are not known."""
+    if explanation.started:
+        return None
+    case = case.for_its_scheduler()
+    if not any(role.number for role in case.job.missing) or (plan := planned(case)).entity is None:
+        return None
+    ref = Ref.of(plan.entity.name)
+    about = ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid="")
+    found = node_map(plan.trial.state, _Planned(about, explanation.at))
+    return replace(found, object=explanation.object, group=None, pod=None)
+
+
+def _with_jobs(found: NodeMap, titles: GroupTitles) -> NodeMap:
+    """Large cells name their holders. People know a gang of another system by the name of its job."""
+    if sum(len(each.nodes) for each in found.domains) > FEW_NODES:
+        return found
+
+    def named(node: MappedNode) -> MappedNode:
+        return replace(node, holders=tuple(map(titles.job_of, node.holders)))
+
+    return replace(
+        found, domains=tuple(replace(each, nodes=tuple(map(named, each.nodes))) for each in found.domains)
+    )
 
 
 def map_values(found: NodeMap) -> dict[str, object]:

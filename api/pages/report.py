@@ -1,9 +1,7 @@
 """The page "Report": what `ganger report` tells, with charts."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import cache
-from heapq import nlargest
-from itertools import accumulate, pairwise
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Query, Request
@@ -14,28 +12,26 @@ from ganger.api.auth.access import access_of
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import Slots, slots_of
 from ganger.api.errors import bad_value
-from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.frame import At, PageFrame, PageRoute
+from ganger.api.pages.kept_answers import timer
 from ganger.api.pages.key_figures import KeyFigure
-from ganger.api.pages.links import ROOT, Links
+from ganger.api.pages.links import ROOT
+from ganger.api.pages.longest_waits import longest_waits
 from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import table_of
+from ganger.api.pages.words import exact_moment
 from ganger.api.queries import state_in, time
 from ganger.api.routers.report import ONLY_SEEN
-from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339, rfc3339_micro, without_zeros
-from ganger.domain.kube.wording import gpu_figure, gpu_noun
-from ganger.queries.report.projection import projection_of
+from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
+from ganger.queries.report.projection import Unfinished, projection_of
 from ganger.queries.report.report import report_of
-from ganger.queries.report.rows import JobRow
 from ganger.queries.report.summary import percent, summary_of
 from ganger.queries.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, check_grouping, label_in
 from ganger.queries.times.moments import FORMS, is_moment, written_in_utc
 from ganger.queries.times.time_window import TimeWindow, until_now
 from ganger.worker.cluster import Cluster
 
-_LONGEST: Final = 10
 _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}
 
 
@@ -76,12 +72,19 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
     page.repeat(since=query.since or "", until=query.until or "", by=by)
 
     sees = cache(query.namespace.__eq__ if query.namespace else access.sees)  # the route's rule checks it
-    projection = projection_of(cluster, since, until)
+    try:
+        projection = projection_of(cluster, since, until, timer(page.within_s(served.pages)))
+    except Unfinished:
+        return page.html("unfinished.html", title="Report")
     found = report_of(projection, since=since, until=until, by=by, is_shown=sees)
     window = range(EARLIEST if since is None else since, LATEST if until is None else until)
     begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
     jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]
-    asked = {"since": _exact(since), "until": _exact(until), "namespace": query.namespace}
+    asked = {
+        "since": None if since is None else exact_moment(since),
+        "until": None if until is None else exact_moment(until),
+        "namespace": query.namespace,
+    }
     return page.html(
         "report.html",
         title="Report",
@@ -90,7 +93,7 @@ def report(request: Request, served: Existing, query: Annotated[_Query, Query()]
         notes=[*found.notes, *([] if access.sees_all or query.namespace else [ONLY_SEEN])],
         figures=list(_figures(found)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
-        longest=_longest(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
+        longest=longest_waits(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
         as_json=[
             (f"by {each}", page.now.api("/report", **asked, by=each))
             for each in dict.fromkeys((*GROUPINGS, by))
@@ -113,10 +116,6 @@ def _edge(cluster: Cluster, field: str, text: str | None) -> int | None:
     return time(cluster, field, exact)
 
 
-def _exact(at: int | None) -> str | None:
-    return None if at is None else without_zeros(rfc3339_micro(at))
-
-
 def _presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
     """Names and values of `since`, for the last hours and days of a source. An age stays right tomorrow."""
     yield "all", ""
@@ -134,39 +133,3 @@ def _figures(found: Report) -> Iterator[KeyFigure]:
         yield KeyFigure(f"{found.total.jobs:,}", "job created" if found.total.jobs == 1 else "jobs created")
         yield KeyFigure(duration_of_seconds(waits.median), "is the median wait")
         yield KeyFigure(duration_of_seconds(waits.p95), "is the p95 wait")
-
-
-def _longest(jobs: Sequence[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
-    """The axis is as long as these waits. None if no job waited."""
-    rows, ends = [], []
-    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(each.life.wait(logged.end))):
-        if wait := sum(job.life.wait(logged.end)):
-            periods = [Period("waits", job.created, job.ended if job.started is None else job.started)]
-            if job.started is not None:
-                stopped = next((each for each in job.preempted if each > job.started), job.ended)
-                periods.append(Period("runs", job.started, stopped))
-            gpus = as_number(job.gpus)
-            note = f"{gpu_figure(gpus)} {gpu_noun(gpus)}, {duration_of_seconds(wait / SECOND)}"
-            rows.append(
-                BarRow(f"{job.namespace}/{job.name}", _while_waiting(job, logged, links), note, periods)
-            )
-            ends.append(job.created + wait)
-    if not rows:
-        return None
-    begin = min(each.periods[0].begin for each in rows)
-    return BarChart(rows, begin, min(max(ends) + (max(ends) - begin) // 10, logged.end))
-
-
-def _while_waiting(job: JobRow, logged: TimeWindow, links: Links) -> str:
-    """The link to the middle of the longest part of the wait that the log has; empty if it has none.
-
-    The page of that moment gives the main reason. Near an edge it may not: Kubernetes writes whole seconds,
-    and a record sees each change a little later.
-    """
-    subject = f"{job.kind}/{job.namespace}/{job.name}"
-    edges = (max(each, logged.begin) for each in accumulate((job.created, *job.life.wait(logged.end))))
-    length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
-    if not length:  # a saved cluster has one moment
-        return links.of(subject) if job.started is None and job.ended is None else ""
-    middle = begin + length // 2
-    return links.of(subject, at=_exact(middle - middle % SECOND if length > 4 * SECOND else middle))

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from ganger.api.errors import bad_value
 from ganger.api.pages.frame import PageFrame
+from ganger.api.pages.paging import page_of
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.queries.report.summary import readable_hours
 from ganger.queries.report.totals import GROUPINGS, GroupBy, Report, ReportGroup
@@ -70,16 +71,14 @@ def table_of(report: Report, by: GroupBy, sort: str, after: int, page: PageFrame
         raise bad_value(
             "sort", sort, f"must be one of name, {', '.join(_COLUMNS)}, with or without - before it"
         )
-    after = min(after, max(len(groups) - 1, 0))
+    shown, pages = page_of(groups, after, GROUPS)
     return {
         "groupings": GROUPINGS,
         "heads": [(each.head, name) for name, each in columns.items()],
         "sort": sort,
-        "rows": list(_rows(groups[after : after + GROUPS], by, columns, page)),
+        "rows": list(_rows(shown, by, columns, page)),
         "total": _Row("total", "", _cells(report.total, columns)),
-        "count": len(groups),
-        "after": after,
-        "step": GROUPS,
+        "pages": pages,
     }
 
 

@@ -1,6 +1,6 @@
 """The routes of the pages, under `/ui`."""
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import cache, partial
 from itertools import groupby, islice
 from typing import Annotated, Final, NamedTuple
@@ -14,10 +14,10 @@ from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
 from ganger.api.concurrency_limits import has_left
 from ganger.api.errors import bad_value
-from ganger.api.pages import find, report, static_files, would_help
+from ganger.api.pages import find, quota, report, static_files, would_help
 from ganger.api.pages.frame import At, PageFrame, page_router
 from ganger.api.pages.gantt import gantt_part
-from ganger.api.pages.job_list import ORDERS, JobsQuery, job_list
+from ganger.api.pages.job_list import ORDERS, FirstPage, JobsQuery
 from ganger.api.pages.key_figures import (
     figures_of_cluster,
     figures_of_end,
@@ -29,7 +29,10 @@ from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED, listing, members_of
 from ganger.api.pages.live import WHOLE_CLUSTER, followed_subjects
 from ganger.api.pages.node_map import map_part
+from ganger.api.pages.nodes import NodesQuery, nodes_page
 from ganger.api.pages.slider import chart_part
+from ganger.api.pages.sorting import check_order
+from ganger.api.pages.story import story_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part
 from ganger.api.queries import state_for, state_in
@@ -39,16 +42,24 @@ from ganger.domain.errors import NotFound
 from ganger.domain.explaining.figures import VerdictKind, title
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, known_kind, not_found
+from ganger.domain.kube.kinds import (
+    COMPOSITE_POD_GROUP,
+    NODE,
+    POD_GROUP,
+    WORKLOAD,
+    Kind,
+    known_kind,
+    not_found,
+)
 from ganger.live.advising.logged_advice import newest_decisions
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.past.history import Entry, decision_of, entries, events_of
 from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
-from ganger.queries.quota.listing import FEW_JOBS, with_depths
-from ganger.queries.quota.tree import part_of, quota_of
-from ganger.queries.story.excerpt import Edge, Excerpt
-from ganger.queries.story.story import story_of
+from ganger.queries.story.excerpt import Excerpt
+from ganger.queries.story.job_in_time import job_in_time
+from ganger.queries.times.time_window import gang_in_time
 from ganger.queries.why.answer.explanation import LEVELS, Explanation
+from ganger.queries.why.case.case import SCHEDULED_KINDS
 from ganger.queries.why.kept_help import HelpQuestion, served_budget
 from ganger.queries.why.question import why, why_job
 from ganger.store.catalog import stream_names
@@ -62,11 +73,25 @@ MEMBERS: Final = 50
 
 
 class _ObjectQuery(BaseModel):
-    """The parameters of an object's page; its history has the events after the position `after`."""
+    """The parameters of an object's page; its history has the events after the position `after`.
+
+    Its story has the items after the position `story`. The other lists leave out so many of their items.
+    """
 
     at: At = None
     level: int = 1
     after: int = Field(0, ge=0)
+    story: int = Field(0, ge=0)
+    members: int = Field(0, ge=0)
+    rivals: int = Field(0, ge=0)
+    holders: int = Field(0, ge=0)
+    overtakers: int = Field(0, ge=0)
+    nodes: int = Field(0, ge=0)
+
+    def begin(self, page: PageFrame, subject: str) -> None:
+        """Tell `page` what it is about, and where its lists begin."""
+        page.names.own = subject
+        page.begin_lists({"holders": self.holders, "overtakers": self.overtakers, "nodes": self.nodes})
 
 
 ObjectQuery = Annotated[_ObjectQuery, Query()]
@@ -78,6 +103,7 @@ ROUTERS: Final = (
     front_door,
     static_files.router,
     find.router,
+    quota.router,
     report.router,
     would_help.router,
     router,  # last, since `/{kind}` matches every name
@@ -96,19 +122,17 @@ def home(request: Request, clusters: AllClusters) -> Response:
 @router.get("/why")
 def jobs(request: Request, served: Existing, query: Annotated[JobsQuery, Query()]) -> Response:
     """The first page. Alerts link to it as `/why`."""
-    if query.sort.removeprefix("-") not in ORDERS:
-        raise bad_value(
-            "sort", query.sort, f"must be one of {', '.join(ORDERS)}, with or without - before it"
-        )
+    check_order(ORDERS, query.sort)
     with state_in(served.cluster, query.at) as (state, now):
         in_use = figures_of_cluster(state)
         page = PageFrame(request, served.cluster, query.at, state, now)
         page.follow(WHOLE_CLUSTER)
-    listed = partial(job_list, request, served.cluster, page.moment, query, in_use)
+    first = FirstPage(request, served, page, query)
     return with_later_parts(
         page.html("jobs.html", title="Jobs", later=LATER),
-        partial(page.later_part, "job_list.html", listed),
-        partial(chart_part, served.cluster, page),
+        partial(page.later_part, "job_list.html", partial(first.job_list, in_use)),
+        partial(page.later_part, "longest_waits.html", first.longest_waits),
+        partial(chart_part, request, served, page),
     )
 
 
@@ -128,24 +152,6 @@ def decisions(
     return page.html("decisions.html", title="Decisions", decisions=found[:ROWS], more=len(found) > ROWS)
 
 
-@router.get("/quota")
-def quota(request: Request, served: Existing, at: At = None, queue: str | None = None) -> Response:
-    """The tree of queues, or the part around one `queue` with all its jobs."""
-    with state_in(served.cluster, at) as (state, now):
-        found = quota_of(served.cluster, state, now)
-        page = PageFrame(request, served.cluster, at, state, now)
-        page.follow(WHOLE_CLUSTER)
-    found = part_of(found, sees=None if access_of(request).sees_all else sight_of(request), queue=queue)
-    return page.html(
-        "quota.html",
-        title="Quota",
-        notes=found.notes,
-        queues=list(with_depths(found.queues)),
-        only=queue,
-        most=FEW_JOBS if queue is None else ROWS,
-    )
-
-
 @router.get("/{kind}")
 def objects(request: Request, served: Existing, kind: str, at: At = None, after: str = "") -> Response:
     """All objects of a kind."""
@@ -154,11 +160,18 @@ def objects(request: Request, served: Existing, kind: str, at: At = None, after:
         raise NotFound(
             f"there is no list of {kind}; there are lists of {', '.join(each.plural for each in LISTED)}"
         )
+    if wanted is NODE:
+        return nodes_page(request, served.cluster, NodesQuery.of(request))
     with state_for(request, served.cluster, at) as (state, now):
         found = listing(state, wanted, now, after=after, limit=ROWS, sees=sight_of(request))
         page = PageFrame(request, served.cluster, at, state, now)
         page.follow(WHOLE_CLUSTER)
-    return page.html("objects.html", title=wording.plural(wanted.name), kind=wanted, listing=found)
+    name = (
+        "Workloads and PodGroups"
+        if wanted is POD_GROUP and page.has_workloads
+        else wording.plural(wanted.name)
+    )
+    return page.html("objects.html", title=name, listing=found)
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}")
@@ -189,6 +202,7 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
         job = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
     if not isinstance(job, Ref):
         return _object(request, served, job[0].kind, job[0].key, query)
+    query.begin(page, job.subject)
     position = None if query.at is None else page.position
     ask = partial(why_job, cluster, job, position=position, now=now, sees=sees)
     told = ask()
@@ -207,18 +221,13 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
     def search() -> dict[str, object]:
         return {"answer": ask(budget=served_budget(None, partial(has_left, request))), "path": ""}
 
-    nodes = [partial(map_part, cluster, page, told)] if told.entity is not None else []
-    tips = partial(page.later_part, "help.html", search)
-    story = partial(page.later_part, "story.html", partial(_story, cluster, job, position, sees))
-    return with_later_parts(answer, *([*nodes, tips] if has_help else []), story)
-
-
-def _story(
-    cluster: Cluster, job: Ref, position: int | None, sees: Callable[[str], bool]
-) -> dict[str, object]:
-    last = None if position is None else cluster.log.get(position)
-    until = None if last is None else Edge(last.at, last.position)
-    return {"story": story_of(Excerpt(cluster, job, until=until), limit=ROWS, sees=sees)}
+    parts = [partial(chart_part, request, served, page, partial(job_in_time, Excerpt(cluster, job)))]
+    parts += [partial(map_part, cluster, page, told, job)] if told.verdict is not VerdictKind.DELETED else []
+    parts += [partial(gantt_part, cluster, page, told)] if told.object.kind in SCHEDULED_KINDS else []
+    parts += [partial(page.later_part, "help.html", search)] if has_help else []
+    return with_later_parts(
+        answer, *parts, partial(story_part, request, cluster, page, job, query.story, query.rivals)
+    )
 
 
 def _object(request: Request, served: Served, kind: Kind, key: str, query: _ObjectQuery) -> Response:
@@ -229,8 +238,9 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
     with state_in(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
         page.follow(followed_subjects(state, kind, key))
-        members = members_of(state, kind, key, limit=MEMBERS)
+        members = members_of(state, kind, key, after=query.members, limit=MEMBERS)
         progress = progress_of(state, subject)
+    query.begin(page, subject)
     sees, position = sight_of(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
     stored = list(events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS + 1))
@@ -239,7 +249,7 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
     answer = page.html(
         "object.html",
-        title=explanation.object.title,
+        title=page.names.title(explanation.object.subject),
         later=LATER if waits or is_gang else "",
         waits=waits,
         is_gang=is_gang,
@@ -252,15 +262,17 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         more=stored[ROWS - 1].position if len(stored) > ROWS else None,
         **_top(cluster, explanation, progress),
     )
-    chart = [partial(chart_part, cluster, page, (kind, key))] if is_gang else []
+    chart = (
+        [partial(chart_part, request, served, page, partial(gang_in_time, cluster, kind, key))]
+        if is_gang
+        else []
+    )
     chart += [partial(map_part, cluster, page, explanation)] if is_gang or waits else []
     chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     question = HelpQuestion(kind, key, None if at is None else page.moment)
     tips = [partial(help_part, request, served, page, question)] if waits else []
     if is_gang:
-        tips.append(
-            partial(page.later_part, "story.html", partial(_story, cluster, Ref.of(subject), position, sees))
-        )
+        tips.append(partial(story_part, request, cluster, page, Ref.of(subject), query.story, query.rivals))
     return with_later_parts(answer, *chart, *tips) if chart or tips else answer
 
 

@@ -5,60 +5,63 @@ window, and `resource` is what the chart shows. So each control is a link, and `
 ways to follow one.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 
+from fastapi import Request
+
+from ganger.api.auth.access import access_of
+from ganger.api.clusters import Served
 from ganger.api.errors import bad_value
+from ganger.api.pages.chart_views import view_of, view_of_backlog
 from ganger.api.pages.frame import PageFrame
-from ganger.api.pages.timeline_chart import chart_of, column_starts, marks_of, resources_in
-from ganger.api.pages.words import CARDS
+from ganger.api.pages.timeline_chart import chart_of, column_starts, marks_of, shown_column
+from ganger.api.pages.words import exact_moment
 from ganger.api.queries import time, under_either_name
-from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.resources import CPU
-from ganger.domain.kube.times import rfc3339_micro, without_zeros
-from ganger.queries.past.gpus_in_time import Counted, moments_with_gpus
-from ganger.queries.past.timeline import TimelineMoment, moments_at
-from ganger.queries.times.time_window import TimeWindow, gang_in_time, until_now, window_of_log
+from ganger.queries.past.timeline import moments_at
+from ganger.queries.report.projection import Unfinished
+from ganger.queries.times.time_window import GangInTime, TimeWindow, until_now, window_of_log
 from ganger.worker.cluster import Cluster
 
 _NO_WINDOW: dict[str, str | None] = dict.fromkeys(("since", "until", "from", "to"))
 
 
-async def chart_part(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None = None) -> str:
-    """The cluster since the log begins, or in the time of a gang. The first one of a long log takes long."""
-    return await page.later_part("timeline.html", partial(_values, cluster, page, about))
+Life = Callable[[TimeWindow], GangInTime]
+"""Finds the wait of a gang or a job, given all times that can be asked about."""
 
 
-def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -> dict[str, object]:
+async def chart_part(request: Request, served: Served, page: PageFrame, life: Life | None = None) -> str:
+    """The cluster since the log begins, or in the time of a job. The first one of a long log takes long."""
+    return await page.later_part("timeline.html", partial(_values, request, served, page, life))
+
+
+def _values(request: Request, served: Served, page: PageFrame, life: Life | None) -> dict[str, object]:
+    cluster = served.cluster
     head, possible = cluster.log.head(), until_now(cluster)
-    gang = None if about is None else gang_in_time(cluster, *about, possible)
     whole = window_of_log(cluster, possible)
+    if head.at == whole.begin and page.has_queues:
+        return _of_one_moment(request, served, page)
+    gang = None if life is None else life(possible)
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
         usual = usual.extended_to(whole.nearest(page.moment.now))
     chosen = _chosen_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
     starts = column_starts(window)
-    moments = moments_at(cluster, [possible.nearest(each) for each in starts], starts.step)
-    resources, guessed = resources_in(moments), ""
-    if page.sees_all:
-        (moments, guessed), resources = _with_cards(cluster, moments, resources, page.chosen.get("resource"))
-    if not resources and chosen is None:
+    times = [possible.nearest(each) for each in starts]
+    moments = moments_at(cluster, times, starts.step)
+    view = view_of(request, served, page, times, moments)
+    if not view.resources and chosen is None:
         return {"chart": None}
-    resource = page.chosen.get("resource") or next(iter(resources), CPU)
-    if resource not in (*resources, CPU):
-        resource = ""  # any word of the user: to hide a name in it would confirm a guess
-    chart = chart_of(starts, moments, resource, page.moment)
+    chart = chart_of(starts, times, view.levels, view.resource)
     attempts = [] if gang is None else gang.attempts
     created = possible.begin if gang is None else gang.created  # before that, a gang has no page
     return {
-        "chart": chart,
+        "chart": chart._replace(shown=shown_column(chart, page.moment, moments[-1].position)),
         "is_one_moment": head.at == whole.begin,
-        "resources": resources,
-        "waiters": "waiting jobs" if resource == CARDS else "pending Pods",
-        "guessed": guessed if resource == CARDS else "",
+        **view.for_template(),
         "first": min(max((created - starts.start) // starts.step, 0), len(starts)),
-        "targets": [page.changed({"at": _written(max(each.time, created))}) for each in chart.columns],
+        "targets": [page.changed({"at": exact_moment(max(each.time, created))}) for each in chart.columns],
         "marks": list(marks_of(chart, attempts)),
         "before": [each.position for each in attempts if each.position < page.position],
         "after": [each.position for each in attempts if each.position > page.position],
@@ -67,16 +70,25 @@ def _values(cluster: Cluster, page: PageFrame, about: tuple[Kind, str] | None) -
     }
 
 
-def _with_cards(
-    cluster: Cluster, moments: list[TimelineMoment], resources: list[str], chosen: str | None
-) -> tuple[Counted, list[str]]:
-    """GPU cards come first if they differ from the resources. They come last if counting takes long."""
-    counted = moments_with_gpus(cluster, moments, is_asked=chosen == CARDS)
-    if counted is None:
-        return Counted(moments, ""), [*resources, CARDS] if resources else []
-    if chosen == CARDS or any(each.has_other_gpus for each in counted.moments):
-        return counted, [CARDS, *resources]
-    return Counted(moments, ""), resources
+def _of_one_moment(request: Request, served: Served, page: PageFrame) -> dict[str, object]:
+    """A saved cluster has no past to go to. But its objects tell since when its backlog has grown."""
+    end, is_shown = served.cluster.log.head().at, access_of(request).sees
+    try:
+        projection = served.pages.projection(0, page.within_s(served.pages))
+    except Unfinished:
+        return {"chart": None, "is_unfinished": True}
+    waiting = (job for job in projection.jobs if job.started is None and job.ended is None)
+    begin = min((job.created for job in waiting if is_shown(job.namespace)), default=end)
+    if begin >= end:
+        return {"chart": None}
+    starts = column_starts(TimeWindow(begin - (end - begin) // 10, end))
+    times = [min(each, end) for each in starts]
+    view = view_of_backlog(request, page, projection, times)
+    return {
+        "chart": chart_of(starts, times, view.levels, view.resource),
+        "is_still": True,
+        **view.for_template(),
+    }
 
 
 def _chosen_window(
@@ -113,9 +125,5 @@ def _moves(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> dict[str, 
 
 def _link(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> str:
     """The page with another window. One that ends with the log has no `to`, so that it grows with the log."""
-    end = None if window.end == whole.end else _written(window.end)
-    return page.changed(_NO_WINDOW | {"from": _written(window.begin), "to": end})
-
-
-def _written(at: int) -> str:
-    return without_zeros(rfc3339_micro(at))
+    end = None if window.end == whole.end else exact_moment(window.end)
+    return page.changed(_NO_WINDOW | {"from": exact_moment(window.begin), "to": end})

@@ -6,13 +6,14 @@ from pathlib import Path
 from typing import Any, Final
 
 from fastapi.responses import HTMLResponse, Response, StreamingResponse
-from jinja2 import Environment, PackageLoader, StrictUndefined
+from jinja2 import Environment, PackageLoader, StrictUndefined, pass_context
+from jinja2.runtime import Context
 from markupsafe import Markup
 
 from ganger.api.pages import words
+from ganger.api.pages.paging import page_of
 from ganger.api.pages.quota_bars import bar_of
 from ganger.api.pages.stages import stages_of, tone_of
-from ganger.domain.explaining.figures import title
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
@@ -39,6 +40,11 @@ _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
 
 def _amount(quantity: str, resource: str) -> str:
     return readable_quantity(resource, quantity)
+
+
+@pass_context
+def _title(context: Context, subject: str) -> str:
+    return str(context["names"].title(subject))
 
 
 def _what_happened(entry: Entry) -> str:
@@ -69,7 +75,8 @@ _environment.filters |= {
     "warnings_beside": answer.warnings_beside,
     "result": answer.result_of,
     "stages": stages_of,
-    "subject": title,
+    "subject": _title,
+    "page": page_of,
     "time": words.time_element,
     "duration": duration,
     "name": words.name_of,

@@ -6,12 +6,13 @@ from itertools import groupby
 from typing import Final, NamedTuple
 
 from ganger.api.pages.time_axis import Tick, ticks
-from ganger.api.pages.words import CARDS, short_time, unit
+from ganger.api.pages.words import CARDS, JOBS, short_time, unit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
-from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import gpu_figure, so_many
+from ganger.queries.past.backlog_in_time import Level
 from ganger.queries.past.holding import AttemptInTime
-from ganger.queries.past.timeline import GpusInTime, ResourceInTime, TimelineMoment, round_step
+from ganger.queries.past.timeline import ResourceInTime, TimelineMoment, round_step
 from ganger.queries.times.moments import Moment
 from ganger.queries.times.time_window import TimeWindow
 
@@ -44,7 +45,9 @@ class AttemptMark(NamedTuple):
 
 
 class Chart(NamedTuple):
-    """One resource over time. `in_use`, `requested` (in use or waiting) and `allocatable` are SVG paths.
+    """One resource over time. `in_use`, `admitted`, `requested` and `allocatable` are SVG paths.
+
+    `requested` is all that is in use or waits, and `admitted` the same without what is in a queue.
 
     `scale` has amounts, in percent from the top. `shown` is the column of the page's moment, if there is one.
     """
@@ -53,11 +56,12 @@ class Chart(NamedTuple):
     starts: range
     columns: Sequence[Column]
     in_use: str
+    admitted: str
     requested: str
     allocatable: str
     scale: Sequence[Tick]
     ticks: Sequence[Tick]
-    shown: int | None
+    shown: int | None = None
 
 
 def column_starts(window: TimeWindow) -> range:
@@ -73,23 +77,33 @@ def resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
     return sorted(names, key=scarce_first)
 
 
-def chart_of(starts: range, moments: Sequence[TimelineMoment], resource: str, shown: Moment) -> Chart:
-    """The chart with one of `moments` for each of `starts`."""
-    amounts = [_amounts(each, resource) for each in moments]
-    requested = [each.in_use + each.waiting for each in amounts]
-    most = max(each.allocatable for each in amounts)
+def levels_of(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
+    """The amounts of one resource, or of CARDS."""
+    amounts = (
+        (each.gpus if resource == CARDS else each.resources.get(resource)) or _NOTHING for each in moments
+    )
+    return [Level(each.allocatable, each.in_use, each.waiting) for each in amounts]
+
+
+def chart_of(starts: range, times: Sequence[int], levels: Sequence[Level], resource: str) -> Chart:
+    """The chart with one of `levels`, taken at one of `times`, for each of `starts`."""
+    requested = [each.in_use + each.waiting for each in levels]
+    most = max(each.allocatable for each in levels)
     top = max(most, *requested)
-    columns = [_column(each, resource, seconds=starts.step < 60 * SECOND) for each in moments]
+    seconds = starts.step < 60 * SECOND
     return Chart(
         resource=resource,
         starts=starts,
-        columns=columns,
-        in_use=_path([each.in_use for each in amounts], most, top),
+        columns=[
+            Column(time, f"{short_time(rfc3339(time), seconds=seconds)}: {_in_words(level, resource)}")
+            for time, level in zip(times, levels, strict=True)
+        ],
+        in_use=_path([each.in_use for each in levels], most, top),
+        admitted=_path([each.in_use + each.waiting - each.queued for each in levels], most, top),
         requested=_path(requested, most, top),
-        allocatable=_path([each.allocatable for each in amounts], most, top),
+        allocatable=_path([each.allocatable for each in levels], most, top),
         scale=list(_scale(resource, most, top)),
         ticks=ticks(starts.start, starts.stop),
-        shown=_shown_column(starts, columns, shown, moments[-1].position),
     )
 
 
@@ -104,29 +118,25 @@ def marks_of(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[Attemp
         yield AttemptMark(column, last.position, last.outcome, text)
 
 
-def _amounts(moment: TimelineMoment, resource: str) -> ResourceInTime | GpusInTime:
-    return (moment.gpus if resource == CARDS else moment.resources.get(resource)) or _NOTHING
-
-
 def _readable(resource: str, amount: float) -> str:
-    return gpu_figure(amount) if resource == CARDS else readable(resource, int(amount))
+    return gpu_figure(amount) if resource in (CARDS, JOBS) else readable(resource, int(amount))
 
 
-def _column(moment: TimelineMoment, resource: str, *, seconds: bool) -> Column:
-    amount = _amounts(moment, resource)
-    used, all_of_it, waiting = (
-        _readable(resource, each) for each in (amount.in_use, amount.allocatable, amount.waiting)
-    )
-    amounts = f"{used} of {all_of_it} {unit(resource)} in use, {waiting} waiting"
-    return Column(parse_rfc3339(moment.time), f"{short_time(moment.time, seconds=seconds)}: {amounts}")
+def _in_words(level: Level, resource: str) -> str:
+    has, used, waiting, queued = (_readable(resource, each) for each in level)
+    in_queue = f" ({queued} not yet admitted)" if level.queued else ""
+    if resource == JOBS:
+        return f"{so_many(int(level.in_use), 'job')} started, {waiting} waiting{in_queue}"
+    return f"{used} of {has} {unit(resource)} in use, {waiting} waiting{in_queue}"
 
 
-def _shown_column(starts: range, columns: Sequence[Column], shown: Moment, last_position: int) -> int | None:
+def shown_column(chart: Chart, shown: Moment, last_position: int) -> int | None:
     """The column of the page's moment, None if the chart ends before it or begins after it.
 
     The last column can be the present, which is a little later than the page. So it stands for each moment
     with its position after the column before it.
     """
+    starts, columns = chart.starts, chart.columns
     if shown.position == last_position and shown.now > starts[-1] - starts.step:
         return len(columns) - 1
     return _column_at(columns, shown.now) if columns[0].time <= shown.now < starts.stop else None

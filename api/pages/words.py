@@ -7,11 +7,14 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import without_zeros
+from ganger.domain.kube.times import rfc3339_micro, without_zeros
 from ganger.queries.past.timeline import GPU_CARDS
 
 CARDS: Final = "gpu-cards"
 """Stands for the `gpus` of a timeline where a resource is chosen."""
+
+JOBS: Final = "jobs"
+"""Stands for the number of jobs where a resource is chosen."""
 
 _TIME = re.compile(r'(?<![">])\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z')
 _GPU: Final = "nvidia.com/gpu"
@@ -26,6 +29,11 @@ def short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str
     except ValueError:  # the messages of other schedulers can have anything
         return moment
     return f"{time.day} {time:%b{' %Y' if year else ''} %H:%M{':%S' if seconds else ''}}"
+
+
+def exact_moment(at: int) -> str:
+    """A time in microseconds, for the address of a page."""
+    return without_zeros(rfc3339_micro(at))
 
 
 def time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:

@@ -27,7 +27,7 @@ async def help_part(request: Request, served: Served, page: PageFrame, question:
     def find() -> dict[str, object]:
         answer = served.help.why(question, partial(has_left, request), sees=sight_of(request)).explanation
         path = f"{path_of(question.kind, question.key)}/whatif"
-        return {"answer": answer, "path": path, "names": list(change_names(remedies_of(answer)))}
+        return {"answer": answer, "path": path, "changes": list(change_names(remedies_of(answer)))}
 
     return await page.later_part("help.html", find)
 

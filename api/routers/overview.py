@@ -40,9 +40,10 @@ def seen_overview(
     at: Moment | None,
     namespace: str | None,
     on_started: Callable[[Case], None] = lambda _: None,
+    within_s: float | None = None,
 ) -> UnstartedJobs:
-    """The jobs that have not started, as far as the user sees them."""
-    jobs = overview_at(cluster, at, namespace, sight_of(request.scope), on_started)
+    """The jobs that have not started, as far as the user sees them and they are checked `within_s`."""
+    jobs = overview_at(cluster, at, namespace, sight_of(request.scope), on_started, within_s=within_s)
     if namespace is None and not access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
     return jobs

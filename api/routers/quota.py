@@ -8,7 +8,7 @@ from fastapi.responses import Response
 from ganger.api.auth.access import access_of
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import PastRoute
-from ganger.api.queries import At, state_in
+from ganger.api.queries import At, state_apart
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.tenants.answers import sight_of
@@ -23,7 +23,6 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 @router.get("/quota", summary="Queues and their quota", responses=answers(QuotaListing, 400, 404, 410, 429))
 def quota(request: Request, served: Existing, at: At = None, queue: OneQueue = None) -> Response:
     """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs run or wait."""
-    with state_in(served.cluster, at) as (state, now):
-        found = quota_of(served.cluster, state, now)
+    found = quota_of(served.cluster, *state_apart(served.cluster, at))
     sees = None if access_of(request).sees_all else sight_of(request)
     return json_reply(part_of(found, sees=sees, queue=queue))

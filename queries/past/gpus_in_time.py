@@ -63,9 +63,9 @@ def moments_with_gpus(
     if not is_asked and _work(cluster, times[0]) > MOST_WORK:
         return None
     projection = projection_of(cluster, times[0], times[-1])
-    allocatable = _sampled(capacity_periods(projection.capacity), times)
-    in_use = _sampled((each for job in projection.jobs for each in job.allocated), times)
-    waiting = _sampled((each for job in projection.jobs for each in job.waiting), times)
+    allocatable = sampled(capacity_periods(projection.capacity), times)
+    in_use = sampled((each for job in projection.jobs for each in job.allocated), times)
+    waiting = sampled((each for job in projection.jobs for each in job.waiting), times)
     counted = [
         replace(
             moment,
@@ -73,7 +73,12 @@ def moments_with_gpus(
         )
         for moment, has, uses, waits in zip(moments, allocatable, in_use, waiting, strict=True)
     ]
-    return Counted(counted, guessed_shares(_unknown_shares(projection, times[0], times[-1])))
+    return Counted(counted, guessed_in(projection, times[0], times[-1]))
+
+
+def guessed_in(projection: Projection, begin: int, end: int) -> str:
+    """A sentence about the shares of cards between two times that are guesses; empty without any."""
+    return guessed_shares(_unknown_shares(projection, begin, end))
 
 
 def _unknown_shares(projection: Projection, begin: int, end: int) -> Iterator[str]:
@@ -98,7 +103,7 @@ def _work(cluster: Cluster, since: int) -> int:
     return log.head().position - begins + pods
 
 
-def _sampled(periods: Iterable[Period], times: Sequence[int]) -> list[Gpus]:
+def sampled(periods: Iterable[Period], times: Sequence[int]) -> list[Gpus]:
     """The sum of the periods that last at each of `times`."""
     steps = [0] * (len(times) + 1)
     for each in periods:

@@ -5,7 +5,7 @@ the jobs that are over go into the cache with a checkpoint. A first build that i
 A reader that cannot write, or that another process has overtaken, folds the same way and saves nothing.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from operator import attrgetter
 from typing import Final
 
@@ -32,6 +32,9 @@ from ganger.worker.listed_cluster import ListedCluster
 STEP: Final = 20_000
 """Events between two checkpoints. Writing the jobs that end in so many takes some hundredths of a second."""
 
+_ROWS_AT_ONCE: Final = 20_000
+"""Rows of the cache that are decoded without a look at the time."""
+
 DELETED: Final = (
     "Only what the cluster still has is counted: jobs that were deleted are missing, as are Pods."
 )
@@ -43,15 +46,27 @@ _decode_capacity = msgspec.json.Decoder(list[Capacity]).decode
 _Folded = tuple[list[JobRow], list[Capacity]]
 
 
-def projection_of(cluster: Cluster, since: int | None = None, until: int | None = None) -> Projection:
+class Unfinished(Exception):
+    """A projection was stopped. If the cache could be saved, the next one goes on from there."""
+
+
+def projection_of(
+    cluster: Cluster,
+    since: int | None = None,
+    until: int | None = None,
+    stop: Callable[[], bool] = lambda: False,
+) -> Projection:
     """At least the jobs that were created in a window, or used or wanted GPUs in it. Times are microseconds.
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
+    Raises Unfinished if it is told to `stop` before it has all rows.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
     is_list = observed is not None and observed.source in LISTS  # it begins with the oldest of all its jobs
-    jobs, capacity = _of_memory(cluster) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0)
+    jobs, capacity = (
+        _of_memory(cluster, stop) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0, stop)
+    )
     jobs = with_claims_divided(jobs)
     jobs.sort(key=attrgetter("created", "id"))
     begin, end = until_now(cluster)
@@ -85,24 +100,26 @@ def projection_of(cluster: Cluster, since: int | None = None, until: int | None 
     return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes))
 
 
-def _of_memory(cluster: Cluster) -> _Folded:
+def _of_memory(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
     tracker = JobTracker(cluster, State())
-    tracker.follow(map(cluster.event, range(1, cluster.position + 1)))
+    tracker.follow(_until(stop, map(cluster.event, range(1, cluster.position + 1))))
+    if tracker.state.position < cluster.position:
+        raise Unfinished
     closed, capacity = tracker.take_closed()
     return closed + tracker.open_rows(), capacity
 
 
-def _of_log(cluster: Cluster, since: int) -> _Folded:
+def _of_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
     while True:
         begins = cluster.log.begins_after()
         try:
-            return _caught_up(cluster, begins, since)
+            return _caught_up(cluster, begins, since, stop)
         except Expired:
             if cluster.log.begins_after() == begins:  # else it was pruned meanwhile
                 raise
 
 
-def _caught_up(cluster: Cluster, begins: int, since: int) -> _Folded:
+def _caught_up(cluster: Cluster, begins: int, since: int, stop: Callable[[], bool]) -> _Folded:
     log = cluster.log
     cache, may_save = ReportCache(log, begins=begins, format=FORMAT), not log.store.read_only
     try:
@@ -110,14 +127,14 @@ def _caught_up(cluster: Cluster, begins: int, since: int) -> _Folded:
     except StoreError as error:  # as for a role without rights on these tables
         kept, may_save = None, False
         _note(cluster, f"the cache of reports was not read: {error}")
-    resumed = None if kept is None else _resumed(cluster, kept)
+    resumed = None if kept is None else _resumed(cluster, kept, stop)
     if resumed is None:
         cache.start_over()
     tracker, jobs, capacity = resumed or (JobTracker(cluster, first_state(log)), [], [])
     state, head = tracker.state, log.head().position
     while True:
         before = state.position
-        tracker.follow(_events(log, before, min(before + STEP, head)))
+        tracker.follow(_until(stop, _events(log, before, min(before + STEP, head))))
         closed, new_steps = tracker.take_closed()
         jobs += (each for each in closed if _latest(each) >= since)
         capacity += new_steps
@@ -127,14 +144,31 @@ def _caught_up(cluster: Cluster, begins: int, since: int) -> _Folded:
             )
         if state.position >= head:
             return jobs + tracker.open_rows(), capacity
+        if stop():
+            raise Unfinished
 
 
-def _resumed(cluster: Cluster, kept: Kept) -> tuple[JobTracker, list[JobRow], list[Capacity]] | None:
+def _until(stop: Callable[[], bool], events: Iterable[Event]) -> Iterator[Event]:
+    """At least one of `events`, so that each try gets further."""
+    for event in events:
+        yield event
+        if stop():
+            return
+
+
+def _resumed(
+    cluster: Cluster, kept: Kept, stop: Callable[[], bool]
+) -> tuple[JobTracker, list[JobRow], list[Capacity]] | None:
     """None if the cache has another form than its format says."""
     steps, _, saved = kept.body.partition(b"\n")
     try:
         tracker = JobTracker(cluster, cluster.state_at(kept.position), saved)
-        return tracker, list(map(_decode_job, kept.jobs)), _decode_capacity(steps)
+        jobs: list[JobRow] = []
+        for first in range(0, len(kept.jobs), _ROWS_AT_ONCE):
+            if first and stop():
+                raise Unfinished
+            jobs += map(_decode_job, kept.jobs[first : first + _ROWS_AT_ONCE])
+        return tracker, jobs, _decode_capacity(steps)
     except msgspec.DecodeError:
         return None
 

@@ -33,10 +33,18 @@ class Rivals:
     overtakers: list[str] = field(default_factory=list)
     is_cut_off: bool = False
 
-    def clauses(self) -> Iterator[Phrase]:
+    def distinct(self) -> tuple[list[str], list[str]]:
+        """Those that were only in the way, and the overtakers. Each job is there once."""
         overtakers = dict.fromkeys(self.overtakers)
-        earlier = [each for each in dict.fromkeys(self.in_the_way) if each not in overtakers]
-        for words, jobs in (("in its way: ", earlier), ("overtaken by ", overtakers)):
+        return [each for each in dict.fromkeys(self.in_the_way) if each not in overtakers], list(overtakers)
+
+    def add(self, other: "Rivals") -> None:
+        self.in_the_way += other.in_the_way
+        self.overtakers += other.overtakers
+        self.is_cut_off |= other.is_cut_off
+
+    def clauses(self) -> Iterator[Phrase]:
+        for words, jobs in zip(("in its way: ", "overtaken by "), self.distinct(), strict=True):
             if jobs:
                 yield words, "at least " if self.is_cut_off else "", Listed.of(*jobs)
 

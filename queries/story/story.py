@@ -16,6 +16,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.unread_objects import is_list
 from ganger.queries.past.admissions import Turn
+from ganger.queries.past.group_titles import GroupTitles
 from ganger.queries.story.excerpt import Excerpt
 from ganger.queries.story.items import StoryItem, StoryPage
 from ganger.queries.story.rivals import Rivals
@@ -38,10 +39,12 @@ def story_of(
     types: Collection[str] = (),
     newest_first: bool = False,
     sees: Callable[[str], bool] = sees_all,
+    on_rivals: Callable[[Rivals], None] = lambda _: None,
 ) -> StoryPage:
     """Up to `limit` items between two positions; with `types` only those.
 
-    Steps are made of the whole excerpt, so an item is the same on whichever page it is.
+    Steps are made of the whole excerpt, so an item is the same on whichever page it is. `on_rivals`
+    gets those of each wait, also the ones that the reader does not see.
     """
     ref, past = excerpt.ref, _Past(excerpt)
     runs = runs_of(excerpt.cluster, excerpt.events(), ref.subject)
@@ -63,7 +66,9 @@ def story_of(
     asked = [each for each in every if each > after and (before is None or each < before)]
     page = (every[position] for position in sorted(asked, reverse=newest_first)[:limit])
     audience = Audience(ref.namespace, sees)
-    items = tuple(each if isinstance(each, StoryItem) else _item(each, past, audience) for each in page)
+    items = tuple(
+        each if isinstance(each, StoryItem) else _item(each, past, audience, on_rivals) for each in page
+    )
     return StoryPage(items=items, next=items[-1].position if len(items) < len(asked) else None)
 
 
@@ -73,6 +78,7 @@ class _Past:
     def __init__(self, excerpt: Excerpt) -> None:
         self.excerpt, cluster = excerpt, excerpt.cluster
         self._only_moment = cluster.state.position if cluster.is_observed and is_list(cluster.state) else None
+        self.titles = GroupTitles(cluster)
         self._state: State | None = None
         self._findings: dict[int, list[Finding]] = {}
         self._causes: dict[Hashable, Finding | None] = {}
@@ -120,13 +126,14 @@ def _cause_in(findings: list[Finding]) -> Finding | None:
     return next((each for each in findings if each.is_blocking), None)
 
 
-def _item(step: Step, past: _Past, audience: Audience) -> StoryItem:
+def _item(step: Step, past: _Past, audience: Audience, on_rivals: Callable[[Rivals], None]) -> StoryItem:
     times, subject = [step, *step.repeats], past.excerpt.ref.subject
     has_findings = step.stage is not None or (step.told.is_rejection and step.told.turn is not Turn.EVICTED)
     findings = past.findings_of(step) if has_findings else None
-    text = step.told.text(subject, audience.sees)
+    text = past.titles.in_text(step.told.text(subject, audience.sees), audience.namespace, audience.sees)
     if step.stage is not None:
-        rivals = list(_rivals(times, findings or [], past).clauses())
+        on_rivals(found := _rivals(times, findings or [], past))
+        rivals = list(found.clauses())
         text = _length(times, past.excerpt) + (text.removesuffix(".") if rivals else text)
         text = "; ".join((text, *map(audience.text, rivals)))
     elif step.repeats:

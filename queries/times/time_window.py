@@ -76,8 +76,12 @@ def gang_in_time(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -
         end = parse_rfc3339(attempts[-1].time)
     else:
         end = last.now
-    begin = possible.nearest(first.now - max((end - first.now) // 2, _LEAST_BEFORE))
-    return GangInTime(first.now, attempts, _with_outcome(begin, end, possible))
+    return GangInTime(first.now, attempts, window_of_wait(first.now, end, possible))
+
+
+def window_of_wait(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
+    """A wait, with some time before and after it."""
+    return _with_outcome(possible.nearest(begin - max((end - begin) // 2, _LEAST_BEFORE)), end, possible)
 
 
 def _with_outcome(begin: int, end: int, possible: TimeWindow) -> TimeWindow:

@@ -158,9 +158,12 @@ def test_an_eviction_and_the_quota_before_it_are_told_after_the_jobs_are_deleted
             [each.summary for each in Excerpt(api.served.cluster, Ref("Job", "n41", "old")).entries()],
             ["Workload job-old-75832 deleted"],
         ),
-        ([each["text"] for each in api.get(f"{history}?view=story")["items"]], []),
+        (
+            [each["text"] for each in api.get(f"{history}?view=story")["items"]],
+            ["Workload job-old-75832 deleted"],
+        ),
     ):
-        assert [each for each in told if each.startswith("Workload")] == [
+        assert [each for each in told if each.startswith("Workload") and " created" not in each] == [
             "Workload job-old-75832 admitted in ClusterQueue n41-a with flavor n41-h100",
             "Workload job-old-75832 preempted by Job train, which has priority in the same ClusterQueue",
             *bookkeeping,

@@ -4,13 +4,10 @@ import gzip
 import json
 import re
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
-from ganger.api.pages.lists import listing
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
-from ganger.domain.state.state import State
 from ganger.live.advising.missing_rights import refused_to_kubectl, sentences_about, summed_up
 from ganger.live.advising.unjudged_reasons import known_reasons
 from support.objects.job_objects import NODE as NODE_OBJECT
@@ -134,13 +131,6 @@ def test_a_node_may_have_less_free_than_is_shown(ganger):
     assert (
         "less may be" not in ganger("why", f"node/{A_NODE}", "-f", REPO / "examples/clusters/kueue.json").out
     )
-
-
-def test_the_list_of_nodes_gives_upper_bounds():
-    state = State()
-    assert listing(state, NODE, 0, after="", limit=1, sees=bool).heads == ("Pods", "free")
-    state.observed = SimpleNamespace(lacks=tuple(sentences_about({POD: "team"}, ())))
-    assert listing(state, NODE, 0, after="", limit=1, sees=bool).heads == ("Pods, at least", "free, at most")
 
 
 def test_a_forbidden_node_is_not_said_to_be_missing(ganger):

@@ -143,5 +143,5 @@ def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:
     api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
     first = _page(api, "/ui?namespace=default&sort=-job")
     assert f"1 to {JOBS} of {JOBS + 1} jobs" in first.text
-    (more,) = [link for link in first.links if "after=" in link]
+    (more,) = {link for link in first.links if "after=" in link}
     assert _names(first) + _names(_page(api, more)) == names[::-1]

@@ -18,7 +18,7 @@ class Page(HTMLParser):
         self.tags: set[str] = set()
         self._open: list[str] = []
         self._text: list[str] = []
-        self._goes_on = False
+        self._goes_on = self._is_in_sentence = False
         self.feed(text)
         self.close()
         if self._open:
@@ -31,7 +31,8 @@ class Page(HTMLParser):
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
         self.tags.add(tag)
-        self._goes_on = tag in WITHIN_WORDS
+        self._is_in_sentence = ("class", "named") in attrs
+        self._goes_on = tag in WITHIN_WORDS or self._is_in_sentence
         if tag in ("a", "link") and not (to := dict(attrs).get("href") or "#").startswith("#"):
             self.links.append(to)
         if tag == "form" and (action := dict(attrs).get("action")):
@@ -42,7 +43,7 @@ class Page(HTMLParser):
     def handle_endtag(self, tag: str) -> None:
         if not self._open or self._open.pop() != tag:
             raise ValueError(f"</{tag}> closes nothing, at {self.getpos()}")
-        self._goes_on = tag in WITHIN_WORDS
+        self._goes_on, self._is_in_sentence = tag in WITHIN_WORDS or self._is_in_sentence, False
 
     def handle_data(self, data: str) -> None:
         if self._goes_on and self._text:

@@ -1,0 +1,66 @@
+"""The page "Quota": the tree of queues, and the jobs of each."""
+
+from typing import Annotated, Final
+
+from fastapi import Query, Request
+from fastapi.responses import Response
+from msgspec.structs import replace
+from pydantic import BaseModel, Field
+
+from ganger.api.clusters import Existing
+from ganger.api.pages.frame import At, PageFrame, page_router
+from ganger.api.pages.live import WHOLE_CLUSTER
+from ganger.api.pages.paging import page_of
+from ganger.api.queries import state_apart
+from ganger.api.tenants.answers import sight_of
+from ganger.queries.quota.listing import FEW_JOBS, QuotaQueue, with_depths
+from ganger.queries.quota.tree import part_of, quota_of
+
+QUEUES: Final = 25
+JOBS: Final = 50
+"""Most queues on one page, and most jobs that use or wait for the quota of the chosen one."""
+
+
+class _Query(BaseModel):
+    """The page leaves out the first `after` queues, and so many `holders` and `waiters` of the chosen one."""
+
+    at: At = None
+    queue: str | None = None
+    after: int = Field(0, ge=0)
+    holders: int = Field(0, ge=0)
+    waiters: int = Field(0, ge=0)
+
+
+router = page_router()
+
+
+@router.get("/quota")
+def quota(request: Request, served: Existing, query: Annotated[_Query, Query()]) -> Response:
+    """The tree of queues, or the part around one `queue` with all its jobs."""
+    state, now = state_apart(served.cluster, query.at)
+    page = PageFrame(request, served.cluster, query.at, state, now)
+    page.follow(WHOLE_CLUSTER)
+    page.keep("queue")
+    every = quota_of(served.cluster, state, now)
+    found = part_of(every, sees=None if page.sees_all else sight_of(request), queue=query.queue)
+    queues, pages = page_of(list(with_depths(found.queues)), query.after, QUEUES)
+    return page.html(
+        "quota.html",
+        title="Quota",
+        notes=found.notes,
+        queues=[
+            (depth, replace(queue, holders=(), waiters=()), *_jobs(queue, query)) for depth, queue in queues
+        ],
+        pages=pages,
+    )
+
+
+def _jobs(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:
+    """Whether it is the chosen queue; and a page of its holders and of its waiters, or else the first few."""
+    is_chosen = queue.name == query.queue
+    parts = ("holders", queue.holders, query.holders), ("waiters", queue.waiters, query.waiters)
+    return is_chosen, [
+        (name, *(page_of(jobs, after, JOBS) if is_chosen else page_of(jobs, 0, FEW_JOBS)))
+        for name, jobs, after in parts
+        if jobs
+    ]

@@ -1,0 +1,47 @@
+"""The part of a page that tells the story of a job or a gang, and lists the jobs that were in its way."""
+
+from typing import Final
+
+from fastapi import Request
+
+from ganger.api.pages.frame import PageFrame
+from ganger.api.pages.paging import page_of
+from ganger.api.tenants.answers import sight_of
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.story.excerpt import Edge, Excerpt
+from ganger.queries.story.rivals import Rivals
+from ganger.queries.story.story import story_of
+from ganger.worker.cluster import Cluster
+
+ITEMS: Final = 100
+RIVALS: Final = 20
+"""Most items of a story, and most jobs in the way, on one page."""
+
+
+async def story_part(
+    request: Request, cluster: Cluster, page: PageFrame, job: Ref, after: int, after_rivals: int
+) -> str:
+    """The items after the position `after`, up to the page's moment. It skips `after_rivals` jobs."""
+
+    def values() -> dict[str, object]:
+        page.chosen |= {"story": str(after)} if after else {}
+        last = cluster.log.get(page.position) if "at" in page.chosen else None
+        excerpt = Excerpt(cluster, job, until=None if last is None else Edge(last.at, last.position))
+        rivals, sees = Rivals(), sight_of(request)
+        story = story_of(excerpt, after=after, limit=ITEMS, sees=sees, on_rivals=rivals.add)
+        earlier, overtakers = rivals.distinct()
+        every = [*((each, False) for each in earlier), *((each, True) for each in overtakers)]
+        seen = [(each, came_later) for each, came_later in every if sees(each)]
+        shown, pages = page_of(seen, after_rivals, RIVALS)
+        texts = " ".join(item.text for item in story.items)
+        return {
+            "story": story,
+            "after": after,
+            "named": [each for each, _ in seen if Ref.of(each).key in texts],
+            "rivals": shown,
+            "pages": pages,
+            "hidden": len(every) - len(seen),
+            "is_cut_off": rivals.is_cut_off,
+        }
+
+    return await page.later_part("story.html", values)

@@ -1,0 +1,72 @@
+"""What the cluster calls a group of the log, which keeps a Workload of Kueue as a PodGroup.
+
+The log is asked, and not a State, since a history also names groups that are gone.
+"""
+
+import re
+from collections.abc import Callable
+from typing import Final, NamedTuple
+
+import msgspec
+
+from ganger.domain.findings.phrase import Ref, sees_all
+from ganger.domain.kube.kinds import POD_GROUP
+from ganger.domain.log.events import PodGroupAdded
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.worker.cluster import Cluster
+
+_GROUP_IN_TEXT: Final = re.compile(
+    rf"\b{POD_GROUP.name}(?=[ /](?:(?P<namespace>[a-z0-9-]+)/)?(?P<name>[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?))"
+)
+
+
+class _Origin(NamedTuple):
+    kind: str
+    job: str | None
+
+
+class GroupTitles:
+    """It keeps what it has looked up, so make one for each answer."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._log = cluster.log if cluster.state.observed is not None else None
+        self._origins: dict[str, _Origin] = {}
+
+    def kind_of(self, subject: str) -> str:
+        """`Workload` for the PodGroup that stands for one. Any other subject has its own kind."""
+        return self._origin(subject).kind
+
+    def job_of(self, subject: str) -> str:
+        """The job that owns another system's gang; else `subject` itself."""
+        return self._origin(subject).job or subject
+
+    def in_text(self, text: str, namespace: str, sees: Callable[[str], bool] = sees_all) -> str:
+        """`text` with the cluster's kinds for the groups that one `sees`. A bare name is in `namespace`."""
+
+        def kind(found: re.Match[str]) -> str:
+            subject = Ref(POD_GROUP.name, found["namespace"] or namespace, found["name"]).subject
+            return self.kind_of(subject) if sees(subject) else found[0]
+
+        return text if self._log is None else _GROUP_IN_TEXT.sub(kind, text)
+
+    def _origin(self, subject: str) -> _Origin:
+        if subject not in self._origins:
+            self._origins[subject] = self._looked_up(subject) or _Origin(subject.partition("/")[0], None)
+        return self._origins[subject]
+
+    def _looked_up(self, subject: str) -> _Origin | None:
+        if self._log is None or Ref.of(subject).kind != POD_GROUP.name:
+            return None
+        from ganger.live.foreign.registry import adapter_of  # a simulated cluster loads no adapter
+        from ganger.live.jobs.owners import owner_of
+
+        events = self._log.history(subject)
+        stored = next((each for each in events if each.type == PodGroupAdded.__name__), None)
+        if stored is None:
+            return None
+        added = CURRENT.event(stored.type, stored.line).payload
+        assert isinstance(added, PodGroupAdded)
+        metadata = msgspec.json.decode(added.object)["metadata"]
+        adapter = adapter_of((metadata.get("annotations") or {}).get(SYSTEM, ""))
+        return _Origin(min(adapter.kinds)[1], owner_of(metadata)) if adapter and adapter.kinds else None

@@ -1,0 +1,90 @@
+"""Each node with its state, and how many of its GPU cards are in use, free or failed."""
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.gpus.cards import Gpus, cards_of
+from ganger.domain.kube.kinds import NODE
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_readiness import is_ready
+from ganger.domain.kube.resources import PODS, amounts_of
+from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.job_gpus import counts_in, gpus_of_pods
+from ganger.worker.cluster import Cluster
+
+NOT_READY, CORDONED, TAINTED, OPEN = STATES = ("NotReady", "cordoned", "tainted", "open")
+"""Why a node refuses Pods, the gravest reason first."""
+
+_CLOSED: Final = (NOT_READY, CORDONED)
+
+
+class NodeUse(NamedTuple):
+    """`gpus` are allocatable. The node's capacity has `failed` ones beyond those.
+
+    `left` is what Pods have not requested of each resource, in base units.
+    """
+
+    name: str
+    state: str
+    model: str
+    gpus: Gpus
+    used: Gpus
+    failed: Gpus
+    pods: int
+    left: Mapping[str, int]
+
+    @property
+    def idle(self) -> Gpus:
+        """A Pod can keep a GPU that has failed, so more can be in use than are allocatable."""
+        return max(self.gpus - self.used, 0)
+
+    @property
+    def free(self) -> Gpus:
+        """The idle GPUs that a Pod can get, if it tolerates the node's taints."""
+        return 0 if self.state in _CLOSED else self.idle
+
+
+def use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
+    """All nodes of `state`, by name. It reads every Pod, so do not call it with the cluster's lock."""
+    on_node = defaultdict[str, list[Pod]](list)
+    for pod in state.pods.values():
+        if pod.node is not None and not pod.terminal:
+            on_node[pod.node].append(pod)
+    records, counts, found = state.node_records, counts_in(state), []
+    manifests = cluster.manifests_at([each.manifest for each in records.values()])
+    for name in sorted(records):
+        facts, used, cards = state.nodes.facts(name), state.nodes.used(name), counts.of_node(name)
+        status = manifests[records[name].manifest].get("status") or {}
+        conditions = status.get("conditions") if state.observed else None  # a simulated kubelet never fails
+        found.append(
+            NodeUse(
+                name=name,
+                state=_state_of(facts, conditions or []),
+                model=cards.model,
+                gpus=cards.total,
+                used=gpus_of_pods(Case(cluster, state, now, Ref(NODE.name, "", name)), on_node[name]),
+                failed=max(_installed(state, facts, status) - cards.total, 0),
+                pods=used[PODS],
+                left={each: int(has) - used.get(each, 0) for each, has in facts.allocatable.items()},
+            )
+        )
+    return found
+
+
+def _state_of(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
+    refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
+    if not is_ready(conditions, facts.taints):
+        return NOT_READY
+    if facts.unschedulable or CORDON_KEY in refusing:
+        return CORDONED
+    return TAINTED if refusing else OPEN
+
+
+def _installed(state: State, facts: NodeFacts, status: Mapping[str, Any]) -> Gpus:
+    """The kubelet keeps an unhealthy device in the capacity, and takes it out of what is allocatable."""
+    return cards_of(facts.labels, amounts_of(status.get("capacity") or {}), state.gpu_claims.named).total

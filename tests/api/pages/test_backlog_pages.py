@@ -1,0 +1,260 @@
+"""The pages of a cluster in which Kueue keeps many jobs waiting."""
+
+import gzip
+import json
+import re
+from html import unescape
+from pathlib import Path
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.api.pages import job_list, quota, story
+from ganger.api.pages.paging import page_of
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
+from ganger.live.reading.files import Tally, opened_source
+from ganger.live.reading.following import follow
+from ganger.queries.report.projection import Unfinished, projection_of
+from ganger.store.files.compression import open_archive
+from ganger.store.files.importing import import_log
+from support.objects.build import node, pod
+from support.pages.html_pages import Page
+from support.paths import TESTS
+from support.running.api_world import BOOK, Api
+from support.running.observed import added, as_listed, observed
+from support.running.tokens import bearer, require_tokens
+
+SAVED = TESTS / "saved_clusters"
+TRAIN = "/ui/namespaces/n04/jobs/train"
+COPIES = 6
+
+
+def _objects() -> list[dict]:
+    """`old` has the whole quota of 16 GPUs. `train` and its copies, a minute apart, each wait for 8."""
+    found = json.loads(gzip.decompress((SAVED / "quota/named/lent-no-reclaim/after.json.gz").read_bytes()))[
+        "items"
+    ]
+    own = [
+        each for each in found if each["kind"] in ("Job", "Workload") and "train" in each["metadata"]["name"]
+    ]
+    for number in range(1, COPIES + 1):
+        text = (
+            json.dumps(own)
+            .replace('"train"', f'"sweep-{number}"')
+            .replace("job-train", f"job-sweep-{number}")
+        )
+        for each in own:
+            text = text.replace(each["metadata"]["uid"], f"{each['metadata']['uid']}-{number}")
+        for each in json.loads(text):
+            created = parse_rfc3339(each["metadata"]["creationTimestamp"]) + number * 60 * SECOND
+            each["metadata"]["creationTimestamp"] = rfc3339(created)
+            found.append(each)
+    return found
+
+
+def _read(api: Api, folder: Path, objects: list[dict], *, listed: bool = False) -> Api:
+    file, changes = folder / "cluster.json", added(*objects)
+    file.write_text(json.dumps(as_listed(changes)) if listed else "\n".join(map(json.dumps, changes)))
+    with opened_source(file, file.name, Tally()) as source:
+        assert follow(api.served.cluster, api.clock, [source]) == []
+    api.served.pages.patience_s = 600
+    return api
+
+
+@pytest.fixture(params=["record", "dump"])
+def either(api: Api, tmp_path: Path, request: pytest.FixtureRequest) -> Api:
+    return _read(api, tmp_path, _objects(), listed=request.param == "dump")
+
+
+@pytest.fixture
+def backlog(api: Api, tmp_path: Path) -> Api:
+    return _read(api, tmp_path, _objects())
+
+
+def _page(api: Api, path: str, user: str = "") -> Page:
+    return Page(_html(api, path, user))
+
+
+def _html(api: Api, path: str, user: str = "") -> str:
+    return api.client.get(path, headers=bearer(user) if user else {}).raise_for_status().text
+
+
+def _link(text: str, words: str) -> str:
+    return unescape(re.findall(rf'href="([^"#]*)[^>]*>{words}</a>', text)[0])
+
+
+def _on_all_pages(api: Api, path: str, pattern: str) -> list[str]:
+    text = _html(api, path)
+    later = _on_all_pages(api, _link(text, "next"), pattern) if ">next</a>" in text else []
+    return re.findall(pattern, text) + later
+
+
+@given(st.integers(0, 40), st.integers(1, 7), st.integers(0, 50))
+def test_the_links_of_a_pager_reach_each_item_once(total: int, step: int, after: int) -> None:
+    items, seen, begin = range(total), [], 0
+    while begin is not None:
+        shown, pages = page_of(items, begin, step)
+        seen += shown
+        begin = dict(pages.moves).get("next")
+    assert seen == list(items)
+    shown, pages = page_of(items, after, step)
+    assert list(shown) == list(range(pages.after, pages.until))
+    assert bool(shown) is bool(total)
+    assert all(0 <= target < total and target != pages.after for _, target in pages.moves)
+
+
+def test_the_chart_has_the_jobs_that_wait_in_a_queue(either: Api) -> None:
+    gpus = 8 * (COPIES + 1)
+    cards, jobs = _html(either, "/ui"), _html(either, "/ui?resource=jobs")
+    assert f"16 of 32 GPU cards in use, {gpus} waiting ({gpus} not yet admitted)" in cards
+    assert "16 waiting (16 not yet admitted)" in cards
+    assert f"1 job started, {COPIES + 1} waiting ({COPIES + 1} not yet admitted)" in jobs
+
+
+def test_a_chart_of_pods_says_that_it_lacks_the_queue(backlog: Api) -> None:
+    assert "A job that waits in a queue mostly has none" in _page(backlog, "/ui?resource=cpu").text
+
+
+def test_paging_checks_the_jobs_once(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    checks, check = [], job_list.seen_overview
+    monkeypatch.setattr(job_list, "JOBS", 3)
+    monkeypatch.setattr(job_list, "seen_overview", lambda *given: checks.append(1) or check(*given))
+    names = _on_all_pages(backlog, "/ui", r'<td data-of="job"><a [^>]*>([^<]+)')
+    assert names == ["train", *(f"sweep-{number + 1}" for number in range(COPIES)), "old"]
+    backlog.clock.advance_to(backlog.clock.now() + 30 * SECOND)
+    kept = _html(backlog, "/ui?sort=age")
+    assert len(checks) == 1
+    _html(backlog, "/ui")
+    assert (_html(backlog, "/ui?sort=age"), len(checks)) == (kept, 2)
+    backlog.clock.advance_to(backlog.clock.now() + 600 * SECOND)
+    _html(backlog, "/ui?after=3")
+    assert len(checks) == 3
+
+
+def test_a_change_is_on_the_next_page_of_jobs(api: Api) -> None:
+    for count in (1, 2):
+        api.served.cluster.apply([pod(f"p{count}", cpu="1")])
+        assert f" {count} job" in _page(api, "/ui?after=0").text
+
+
+def test_running_jobs_are_one_click_away(backlog: Api) -> None:
+    text = _html(backlog, _link(_html(backlog, "/ui"), "running <span[^/]*/span>"))
+    assert re.findall(r'<td data-of="job"><a [^>]*>([^<]+)', text) == ["old"]
+
+
+def test_a_page_out_of_time_says_what_it_left_out(either: Api) -> None:
+    either.served.pages.patience_s = 0
+    text = _html(either, "/ui")
+    for said in (
+        "Cannot tell whether a job waits: not all were checked",
+        f"{COPIES + 1} jobs that may wait were not checked in time",
+        "1+ job runs",
+        "The chart leaves out the jobs that wait in a queue",
+    ):
+        assert said in Page(text).text
+    assert "The report is left out" in _page(either, "/ui/report").text
+    whole = _page(either, _link(text, "Check all jobs")).text
+    assert f"{COPIES + 1} jobs have not started" in whole
+    assert "not yet admitted" in whole
+    assert "in time" not in whole.replace("point in time", "")
+
+
+def test_a_stopped_projection_goes_on_to_the_same_rows(backlog: Api, tmp_path: Path) -> None:
+    cluster, tries = backlog.served.cluster, 0
+    with observed(tmp_path, added(*_objects())) as other:
+        whole = projection_of(other)
+    while True:
+        tries += 1
+        try:
+            found = projection_of(cluster, stop=lambda: True)
+            break
+        except Unfinished:
+            assert tries < cluster.position
+    assert tries > 1
+    assert (found.jobs, found.capacity) == (whole.jobs, whole.capacity)
+
+
+def test_a_job_without_pods_has_a_chart_a_map_and_links(either: Api) -> None:
+    text = _html(either, TRAIN)
+    assert 'class="plot"' in text
+    assert re.search(r"What its Pods would find on the nodes.* There is room for 2", Page(text).text)
+    assert "used by old" in text
+    assert _link(text, "Job old") == _link(text, "Job n04/old") == "/ui/namespaces/n04/job/old"
+    assert "Job n04/sweep-1" in _page(either, _link(text, "ClusterQueue n04-a")).text
+    assert "old Job in n04" in _page(either, _link(text, "Job old")).text
+
+
+def test_no_page_calls_a_workload_podgroup(backlog: Api) -> None:
+    workload = _link(_html(backlog, TRAIN), "Workload n04/job-train[^<]*")
+    old_pod = next(each for each in _page(backlog, "/ui/pods").links if "/pods/old" in each)
+    for path in ("/ui", TRAIN, workload, old_pod, "/ui/podgroups", "/ui/quota", "/ui/find?object=job-"):
+        text = (
+            _page(backlog, path).text.replace("CompositePodGroups", "").replace("Workloads and PodGroups", "")
+        )
+        assert not re.findall(r".{,60}PodGroup.{,40}", text), path
+    told = backlog.get(f"{BOOK}/namespaces/n04/jobs/train/history?view=story")["items"]
+    assert "says of Workload job-train" in " ".join(each["text"] for each in told)
+
+
+def test_the_jobs_of_a_queue_come_in_pages(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(quota, "JOBS", 3)
+    every = _link(_html(backlog, "/ui/quota"), f"All {COPIES + 1} jobs that wait")
+    names = _on_all_pages(backlog, every, r">Job n04/([^<]+)")
+    assert names == ["train", *(f"sweep-{number + 1}" for number in range(COPIES))]
+    monkeypatch.setattr(quota, "QUEUES", 2)
+    assert _on_all_pages(backlog, "/ui/quota", r'rowgroup".*?<a [^>]*>([^<]+)') == [
+        "n04-org",
+        "n04-a",
+        "n04-b",
+    ]
+
+
+def test_a_tenant_has_only_its_own_backlog(backlog: Api, tmp_path: Path) -> None:
+    for namespace, waits in (("n04", True), ("idle", False), ("n04", True)):
+        require_tokens(backlog, tmp_path, ada={"namespaces": [namespace]})
+        text = _html(backlog, "/ui?after=0", "ada")
+        assert ["sweep-1" in text, "n04" in text, "not yet admitted" in text] == [waits] * 3
+        assert "only those of your namespaces are counted" in text
+
+
+@pytest.fixture
+def waited(api: Api) -> Api:
+    """`late` of the namespace `zzteam` has waited an hour for its node, and runs."""
+    api.served.cluster.apply([pod("late", gpu=8, namespace="zzteam")])
+    api.settle()
+    api.clock.advance_to(api.clock.now() + 3_600 * SECOND)
+    assert "The longest waits" not in _html(api, "/ui")
+    api.served.cluster.apply([node("n", gpu=8)])
+    api.settle()
+    return api
+
+
+def test_the_longest_waits_are_those_that_the_user_sees(waited: Api, tmp_path: Path) -> None:
+    assert "30m waiting" in _page(waited, _link(_html(waited, "/ui"), "zzteam/late")).text
+    assert "The longest waits" not in _html(waited, "/ui?namespace=default")
+    require_tokens(waited, tmp_path, ada={"namespaces": ["default"]})
+    assert not re.search("zzteam|The longest waits", _html(waited, "/ui", "ada"))
+
+
+def test_longest_waits_out_of_time_are_said_to_be_left_out(api: Api) -> None:
+    for name in "ab":
+        api.served.cluster.apply([node(name)])
+        api.clock.advance_to(api.clock.now() + SECOND)
+    api.served.pages.patience_s = 0
+    assert "The longest waits are left out" in _page(api, "/ui").text
+
+
+def test_a_day_of_kueue_opens_with_its_longest_waits(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    with open_archive(SAVED / "day" / "reclaim.jsonl.zst", "r") as log:
+        import_log(api.clusters.store, "day", log)
+    api.clusters.open("day").pages.patience_s = 600
+    links = [each for each in _page(api, "/clusters/day/ui").links if "/namespaces/" in each]
+    assert len(links) == 10
+    text = _html(api, links[0])
+    assert "Has not started" in text
+    rivals = re.findall(
+        pattern := r'<li><a href="[^"]*">(Job [^<]+)</a>(?: <span class="faint">overtook|</li>)', text
+    )
+    monkeypatch.setattr(story, "RIVALS", len(rivals) - 1)
+    assert _on_all_pages(api, links[0], pattern)[: len(rivals)] == rivals
