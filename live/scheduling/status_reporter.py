@@ -6,11 +6,12 @@ binder.
 """
 
 import logging
+import math
 import time
 from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
 from typing import Final, TypeAlias
 
-from ganger.domain.explaining.avoided_nodes import avoided_nodes
 from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
 from ganger.domain.explaining.setbacks import setback_told
 from ganger.domain.kube.messages import (
@@ -22,7 +23,6 @@ from ganger.domain.kube.messages import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, reservations
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -31,6 +31,7 @@ from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.group_status import wanted_of_group
 from ganger.live.scheduling.kube_events import EventWriter
 from ganger.live.scheduling.new_reservations import NewReservations
+from ganger.live.scheduling.outdated_statuses import MOST_A_TURN, OutdatedStatuses
 from ganger.live.scheduling.pod_status import ignored_topology, wanted_of
 from ganger.live.scheduling.short_gangs import ShortGangs
 from ganger.live.scheduling.status_patches import StatusPatches
@@ -50,6 +51,8 @@ REMIND_EVERY_US: Final = 30 * 60 * SECOND
 """How often FailedScheduling is repeated without a new attempt. The API server drops Events after an hour."""
 EXPLAINING_SHARE: Final = 10
 """After a search for a cause, the next search waits, so that searches get about 1/10 of the loop's time."""
+EXPLAINING_S: Final = 0.02
+"""For so long, further searches follow the first one of a turn."""
 
 Because: TypeAlias = Callable[[Cluster, str, int], str]
 """Why an entity waits, given its name and a time in microseconds, for its namespace; empty if unknown."""
@@ -65,12 +68,13 @@ class StatusReporter:
         self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
         self._events = EventWriter()
         self._short_gangs, self._new_reservations = ShortGangs(), NewReservations()
-        self._seen: dict[str, object] = {}
-        """By entity: the values that decide its Pods' status, as they were at the last check."""
+        self._outdated = OutdatedStatuses()
         self._due_us: dict[str, int] = {}
         """When the Pods of each changed entity get their status."""
         self._refused: dict[str, None] = {}
         """The unschedulable entities whose Pods have yet to get their FailedScheduling Event."""
+        self._unexplained: dict[str, None] = {}
+        """More of them, which wait for a search for their cause."""
         self._causes: dict[str, tuple[bytes, str]] = {}
         """By unschedulable entity: the digest of its findings, and the cause that was found for them."""
         self._victims: dict[str, tuple[Pod, What, str]] = {}
@@ -87,12 +91,11 @@ class StatusReporter:
         self._report_groups(state, groups, now)
         self._report_victims(state, now)
         # 2. Find the entities whose status may have changed. A reminder treats all entities as changed.
-        if is_reminder_due := turn_context.is_first or now >= self._next_reminder_us:
+        if turn_context.is_first or now >= self._next_reminder_us:
             self._next_reminder_us = now + REMIND_EVERY_US
-            self._seen = dict.fromkeys(self._seen)
+            self._outdated.doubt_all()
             self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
-        if turn_context.events or is_reminder_due:
-            self._find_changes(state, now)
+        self._find_changes(state, now)
         for name in self._short_gangs.changes(state, now):
             self._report_short_gang(state, name, now)
         # 3. Queue the Pod statuses that are due, and the Events about refusals and new reservations.
@@ -117,15 +120,15 @@ class StatusReporter:
     def _reset(self, state: State) -> dict[str, None]:
         """Forget what was reported, since another replica may have led. Returns the keys of all PodGroups."""
         self.close()
-        self._seen, self._due_us, self._refused, self._causes, self._victims = {}, {}, {}, {}, {}
-        self._short_gangs = ShortGangs()
+        self._due_us, self._refused, self._unexplained, self._causes, self._victims = {}, {}, {}, {}, {}
+        self._outdated, self._short_gangs = OutdatedStatuses(), ShortGangs()
         return dict.fromkeys(state.groups)
 
     def _handle_event(self, state: State, payload: ev.Payload, now: int) -> Iterable[str]:
         """Queue the Event for `payload`, and drop outdated patches. Returns the PodGroups concerned."""
         match payload:
             case ev.GroupAttempted(entity=name):
-                if payload.outcome != "scheduled":
+                if payload.outcome != "scheduled" and name in state.queue.entities:
                     self._refused[name] = None
                 return state.leaves_of(*name.split("/", 1)) if payload.groups else ()
             case ev.PodGroupAdded() | ev.PodGroupUpdated() | ev.PodGroupDeleted():
@@ -203,19 +206,13 @@ class StatusReporter:
 
     def _find_changes(self, state: State, now: int) -> None:
         """Plan a status update for each entity that has changed, and forget those that left the queue."""
-        entities, has_reservations = state.queue.entities, bool(reservations(state, now))
-        has_refusals = state.gpu.setbacks.has_refusing_nodes
-        for name in (self._seen.keys() | self._refused.keys()) - entities.keys():
-            for by_entity in (self._seen, self._due_us, self._refused, self._causes):
+        outdated, gone = self._outdated.find(state, now)
+        for name in gone:
+            for by_entity in (self._due_us, self._refused, self._unexplained, self._causes):
                 by_entity.pop(name, None)
-        for name, entity in entities.items():
-            # A reservation can begin or end without a new attempt, and the condition must follow it.
-            is_blocked = has_reservations and is_kept_off_nodes(state, entity, now)
-            avoids = has_refusals and _avoids_nodes(state, entity, now)
-            seen = entity.changed, entity.last_attempt, entity.errors, entity.gate, is_blocked, avoids
-            if self._seen.get(name) != seen:
-                self._seen[name] = seen
-                self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + SETTLE_US)
+        for entity in outdated:
+            name = entity.name
+            self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + SETTLE_US)
 
     def _report_short_gang(self, state: State, name: str, now: int) -> None:
         """Report that the gang `name` has fewer bound members than its minimum, or that this has ended."""
@@ -231,8 +228,9 @@ class StatusReporter:
     def _report_pods(self, state: State, entity: Entity, now: int) -> None:
         """Queue the status of the pending Pods of `entity`. If it is gated, they also get an Event."""
         short = self._short_gangs.sentences.get(entity.name, "")
-        held = HELD_ROOM_MESSAGE if is_kept_off_nodes(state, entity, now) else ""
-        if _avoids_nodes(state, entity, now):
+        left_out = self._outdated.left_out(entity.name)
+        held = HELD_ROOM_MESSAGE if left_out.reserved else ""
+        if left_out.avoided:
             held = f"{held} {AVOIDED_NODES_MESSAGE}"
         for pod in state.pending_of(entity):
             wanted = wanted_of(state, entity, pod, short, held)
@@ -243,34 +241,51 @@ class StatusReporter:
 
     def _report_refusals(self, turn_context: TurnContext) -> None:
         """Queue FailedScheduling, with the cause, for the Pods that the last attempt could not place."""
-        state = turn_context.cluster.state
-        for name in list(self._refused):
-            entity = state.queue.entities[name]
-            cause = "" if entity.gate is not None else self._cause_of(turn_context, entity)
-            if cause is None:  # the entity waits for a later turn
-                continue
+        state, now = turn_context.cluster.state, turn_context.now
+        for name in list(islice(self._refused, MOST_A_TURN)):
             del self._refused[name]
-            for pod in state.pending_of(entity) if entity.gate is None else ():
-                if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
-                    self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), turn_context.now)
+            entity = state.queue.entities[name]
+            if (cause := self._known_cause(entity)) is None:
+                self._unexplained[name] = None
+            else:
+                self._unexplained.pop(name, None)
+                self._add_refusal(state, entity, cause, now)
+        if self._unexplained and time.monotonic() >= self._explains_from_s:
+            self._explain_some(turn_context.cluster, now)
 
-    def _cause_of(self, turn_context: TurnContext, entity: Entity) -> str | None:
-        """The cause of the last refusal of a gang; None if there is no time to find it now."""
-        if self._because is None or entity.is_pod or not entity.rejected:
+    def _explain_some(self, cluster: Cluster, now: int) -> None:
+        """Search for some causes. The first search in a State builds indexes that make the others fast."""
+        began, until_s = time.monotonic(), math.inf
+        while self._unexplained and time.monotonic() < until_s:
+            entity = cluster.state.queue.entities[next(iter(self._unexplained))]
+            del self._unexplained[entity.name]
+            if (cause := self._known_cause(entity)) is None:
+                cause = self._search_cause(cluster, entity, now)
+            self._add_refusal(cluster.state, entity, cause, now)
+            until_s = min(until_s, time.monotonic() + EXPLAINING_S)
+        self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
+
+    def _known_cause(self, entity: Entity) -> str | None:
+        """The cause of the last refusal of a gang; None if that takes a search."""
+        if self._because is None or entity.is_pod or not entity.rejected or entity.gate is not None:
             return ""
         findings, cause = self._causes.get(entity.name, (None, ""))
-        if findings == entity.findings:
-            return cause
-        if (began := time.monotonic()) < self._explains_from_s:
-            return None
+        return cause if findings == entity.findings else None
+
+    def _search_cause(self, cluster: Cluster, entity: Entity, now: int) -> str:
+        assert self._because is not None
         try:
-            cause = self._because(turn_context.cluster, entity.name, turn_context.now)
+            cause = self._because(cluster, entity.name, now)
         except Exception:  # scheduling goes on, and the Event has the scheduler's message
             log.exception("cannot find the cause for %s", entity.name)
             cause = ""
-        self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
         self._causes[entity.name] = entity.findings, cause
         return cause
+
+    def _add_refusal(self, state: State, entity: Entity, cause: str, now: int) -> None:
+        for pod in state.pending_of(entity) if entity.gate is None else ():
+            if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
+                self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), now)
 
 
 def with_cause(message: str, cause: str) -> str:
@@ -280,10 +295,6 @@ def with_cause(message: str, cause: str) -> str:
     message = message.removesuffix(".") + "."
     because = cut(f" Because: {cause}", max(NOTE_BYTES // 2, NOTE_BYTES - len(message.encode())))
     return cut(message, NOTE_BYTES - len(because.encode())) + because
-
-
-def _avoids_nodes(state: State, entity: Entity, now: int) -> bool:
-    return entity.gate is None and bool(avoided_nodes(state, entity, state.pending_of(entity), now))
 
 
 def _is_ours(state: State, pod: Pod) -> bool:
