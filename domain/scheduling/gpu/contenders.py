@@ -3,7 +3,7 @@
 Of the entities with equal demands, only two contend: the first in the queue, and the one whose turn is next.
 """
 
-from bisect import bisect_right
+from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterator
 from functools import partial
 from heapq import merge
@@ -117,7 +117,8 @@ class Contenders:
         """How many of `heads` have waited `holdAfter`."""
         if self._hold_after_us is None:
             return 0
-        return bisect_right(heads, self._now - self._hold_after_us, key=lambda head: head[0][TIMESTAMP])
+        first_young = *heads[0][0][:TIMESTAMP], self._now - self._hold_after_us + 1
+        return bisect_left(heads, (first_young,))
 
     def _contending(self, of_class: DemandClass, heads: list[Head], indexes: range) -> Iterator[Entity]:
         """The contenders among `heads` at `indexes`, without those that are listed."""

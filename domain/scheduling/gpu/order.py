@@ -54,7 +54,7 @@ class GpuOrder:
     def __init__(self, state: State, now: int) -> None:
         self._state = state
         self._gpus = gpus_on_contested_nodes(state) if namespaces_compete(state) else None
-        self._ages: dict[tuple[str, tuple[object, ...]], _Age | tuple[()]] = {}
+        self._ages: dict[tuple[str, tuple[object, ...]], list[_Age]] = {}
         self._rooms = {
             name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
             for each in reservations(state, now)
@@ -101,14 +101,15 @@ class GpuOrder:
     def _youngest_up_to(self, key: SortKey) -> _Age:
         """The latest age of the entity with `key` and of the entities before it in its namespace."""
         namespace, rank = key[NAMESPACE], key[:TIMESTAMP]
-        if (youngest := self._ages.get((namespace, rank))) is None:
+        if (ages := self._ages.get((namespace, rank))) is None:
             # Entities of one rank are sorted by age, so only the last of each earlier rank counts.
-            line, youngest = self._state.queue.ungated.lines.get(namespace, []), ()
+            ages = self._ages[namespace, rank] = []
+            line = self._state.queue.ungated.lines.get(namespace, [])
             end = bisect_left(line, (rank,))
             while end and (last := line[end - 1][0])[:2] == rank[:2]:
-                youngest, end = max(youngest, _age(last)), bisect_left(line, (last[:TIMESTAMP],))
-            self._ages[namespace, rank] = youngest
-        return max(youngest, _age(key))
+                ages.append(_age(last))
+                end = bisect_left(line, (last[:TIMESTAMP],))
+        return max([*ages, _age(key)])
 
 
 def _age(key: SortKey) -> _Age:

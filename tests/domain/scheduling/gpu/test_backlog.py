@@ -9,6 +9,7 @@ from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import PodUpdated, Wait
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu import backfillers, candidates, contenders, holds, order
@@ -40,6 +41,12 @@ class Backlog(GpuCluster):
                 return self
             self.now = max(self.now, due)
 
+    def admit_new_pods(self, waited, skew):
+        """As Kueue does, whose clock may be ahead by `skew` seconds."""
+        wait = Wait(since=self.now - waited * SECOND, admitted=self.now + skew * SECOND)
+        new = [each for each in self.state.pods.values() if not (each.node or each.attempts)]
+        self.append(*(PodUpdated(key=each.key, group=each.group, wait=wait) for each in new))
+
     def ask_why(self):
         entities = self.state.queue.entities.values()
         self.seen += (holds.why_no_hold(self.state, each, self.now) for each in entities)
@@ -54,8 +61,11 @@ def random_backlog(seed):
     cluster.run(random.choice([0, 100, 500]))
     sizes = random.sample([(0, 1), (1, 1), (1, 1), (4, 1), (8, 1), (8, 1), (4, 2), (8, 2), (8, 4)], 3)
     namespaces, limited = random.choice(["a", "ab", "abc"]), random.choice([0, 0.2, 1])
+    admitted = random.choice([0, 0, 0.7])
     for number in range(40):
-        cluster.submit(random_job(random, cluster, f"j{number}", sizes, namespaces, limited))
+        cluster.apply(random_job(random, cluster, f"j{number}", sizes, namespaces, limited))
+        if random.random() < admitted:
+            cluster.admit_new_pods(random.choice([0, 10, 300]), random.choice([0, 0, 5]))
         cluster.run(random.choice([0, 0, 1, 5, 25]))
         if number % 10 == 9:
             cluster.ask_why()
