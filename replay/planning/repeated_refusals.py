@@ -9,7 +9,8 @@ So an entity is only moved in the queue (`repeat_refusal`) if both of these hold
 - It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
 - A refusal would be the only effect of the attempt (`_can_only_be_refused`).
 
-Every other attempt is made. A test compares the bindings with those of the plain Worker.
+Equal entities are moved together (`equal_entities`). Every other attempt is made.
+A test compares the bindings with those of the plain Worker.
 """
 
 from collections.abc import Callable, Sequence
@@ -21,21 +22,38 @@ from ganger.domain.scheduling.cycle import decide, decide_for
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.pre_bind import next_timeout
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.queueing_hints import is_constrained
 from ganger.domain.state.refused import Demand
-from ganger.domain.state.requeueing import repeat_refusal
 from ganger.domain.state.state import State
-from ganger.worker.loop import Worker
+from ganger.replay.planning.equal_entities import EqualEntities, Refusal
+from ganger.replay.planning.unlogged import UnloggedCluster
+from ganger.worker.loop import UNHURRIED, Limits, Worker, earliest
 
 
 class SkippingWorker(Worker):
-    """For virtual time: `Limits.seconds` does not end a run of decisions."""
+    """For virtual time: `Limits.seconds` does not end a run of decisions.
+
+    `has_writes` tells whether the owner would append something after the present step.
+    """
 
     skipped = skipped_at = 0
     """How many attempts were not made, and so have no GroupAttempted; and the time of the last one."""
     _idle = -1, -1
     """The last position and time at which there was no decision."""
+
+    def __init__(
+        self,
+        cluster: UnloggedCluster,
+        *,
+        limits: Limits = UNHURRIED,
+        has_writes: Callable[[], bool] = lambda: False,
+    ) -> None:
+        super().__init__(cluster, limits=limits, pod_gc=False)
+        self.equal = EqualEntities(cluster.state)
+        self._has_writes = has_writes
+        cluster.before_fold = self.equal.before
 
     def next_end(self) -> int | None:
         """When a Pod next starts or ends."""
@@ -77,21 +95,36 @@ class SkippingWorker(Worker):
         entity = state.queue.first_due(now)
         if entity is None:
             return False
-        decisions, events = self.limits.decisions if state.queue.several_due else 1, self.limits.events
+        several_due = state.queue.several_due or self.equal.leads(entity)
+        decisions, events = self.limits.decisions if several_due else 1, self.limits.events
         may_fit = _bound(state)
         while entity is not None:
-            if _skip(state, entity, may_fit, now):
-                self.skipped, self.skipped_at = self.skipped + 1, now
-                events -= 1
+            if (refused := _certain_refusal(state, entity, may_fit)) is not None:
+                count = self.equal.refuse(refused, now, self._is_calm)
+                self.skipped, self.skipped_at = self.skipped + count, now
+                decisions, events = self._left_after(count, decisions, events)
             else:
+                self.equal.take_out(entity)
                 decision = decide_for(state, entity, now)
-                events -= len(self.cluster.commit(decision))
+                decisions, events = decisions - 1, events - len(self.cluster.commit(decision))
                 if decision.victims:
                     break
                 may_fit = _bound(state)
-            decisions -= 1
             entity = state.queue.first_due(now) if decisions > 0 and events > 0 else None
         return True
+
+    def _is_calm(self) -> bool:
+        """Whether nothing would happen between this run of decisions and the next."""
+        due = earliest(self.next_end(), next_timeout(self.cluster.state))
+        is_due = due is not None and due <= self.cluster.clock.now()
+        return not (is_due or self._controllers.has_work or self._has_writes())
+
+    def _left_after(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
+        """The decisions and events that a run has left after `refusals`, which may span several runs."""
+        if (beyond := refusals - min(decisions, events)) <= 0:
+            return decisions - refusals, events - refusals
+        in_last_run = (beyond - 1) % min(self.limits.decisions, self.limits.events) + 1
+        return self.limits.decisions - in_last_run, self.limits.events - in_last_run
 
 
 def _bound(state: State) -> Callable[[Demand], bool]:
@@ -101,17 +134,16 @@ def _bound(state: State) -> Callable[[Demand], bool]:
     )
 
 
-def _skip(state: State, entity: Entity, may_fit: Callable[[Demand], bool], now: int) -> bool:
-    """Repeat the refusal of `entity` without an attempt; False if only an attempt can tell."""
+def _certain_refusal(state: State, entity: Entity, may_fit: Callable[[Demand], bool]) -> Refusal | None:
+    """The refusal that an attempt of `entity` would repeat; None if only an attempt can tell."""
     if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:
-        return False
+        return None
     pods, asks = list(state.pending_of(entity)), state.queue.last_asks(entity)
     if asks.demand is None and _can_only_be_refused(state, entity, pods):
         asks = asks._replace(demand=demand_of(state, entity))
     if asks.demand is None or state.has_claims(pods) or may_fit(asks.demand):
-        return False
-    repeat_refusal(state, entity, pods, asks, now)
-    return True
+        return None
+    return Refusal(entity, asks, pods)
 
 
 def _can_only_be_refused(state: State, entity: Entity, pods: Sequence[Pod]) -> bool:

@@ -58,7 +58,7 @@ class Running(JobController[_Active]):
     def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
         clock = VirtualClock(load.begin_us)
         self._cluster = cluster = UnloggedCluster(clock)
-        self._skipping = SkippingWorker(cluster)
+        self._skipping = SkippingWorker(cluster, has_writes=self._has_writes)
         super().__init__(self._skipping, clock)
         self.waits: dict[int, int] = {}
         self.preemptions = 0
@@ -133,6 +133,9 @@ class Running(JobController[_Active]):
         if not (self._all_have_come and self._nodes.can_come_back) or self._skipping.next_end() is not None:
             return False
         return bool(self.owed) and self._state.queue.next_due() is None
+
+    def _has_writes(self) -> bool:
+        return bool(self._victims or self._next or self._shrunk)
 
     def _write(self) -> None:
         super()._write()

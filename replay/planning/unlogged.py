@@ -17,13 +17,17 @@ from ganger.worker.schedulable import Listener
 
 
 class UnloggedCluster:
-    """A `Schedulable` in memory. `manifests` has those that its owner keeps, by their positions."""
+    """A `Schedulable` in memory. `manifests` has those that its owner keeps, by their positions.
+
+    `before_fold` gets each batch before the State does.
+    """
 
     is_observed = False
 
     def __init__(self, clock: Clock, new_uid: Callable[[], str] = random_uid) -> None:
         self.state, self.clock, self.lock, self.jumps = State(), clock, FairLock(), 0
         self.manifests: dict[int, msgspec.Raw] = {}
+        self.before_fold: Callable[[Sequence[Payload]], None] | None = None
         self._listeners: list[Listener] = []
         self._new_uid = new_uid
 
@@ -45,6 +49,8 @@ class UnloggedCluster:
 
     def append(self, payloads: Sequence[Payload], **_: object) -> list[Event]:
         at, state = self.clock.now(), self.state
+        if self.before_fold is not None:
+            self.before_fold(payloads)
         events = [Event(position, at, each) for position, each in enumerate(payloads, state.position + 1)]
         fold(state, events)
         for listener in self._listeners:
