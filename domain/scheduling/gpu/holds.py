@@ -123,6 +123,8 @@ def _serve_the_way(state: State, pods: Sequence[Pod], hold: Reservation) -> bool
 
 def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
     """The decision that brings one hold up to date; None if all holds are. It may start the gang instead."""
+    if not (state.queue.refused.lines or state.gpu.holds):
+        return None
     review = _review_at(state, now)
     for name, choice in review.changes():
         # 1. Try the gang first. If it starts, preempts or has an error, that attempt is the decision.

@@ -58,7 +58,9 @@ def reservations_blocking(state: State, name: str, priority: int, now: int) -> l
 
 def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
     """The reservations that `entity` may not use. No hold applies on the nodes kept for its own Pods."""
-    own = (each for each in reservations(state, now) if entity.name in each.entities)
+    if not (reserved := reservations(state, now)):
+        return []
+    own = (each for each in reserved if entity.name in each.entities)
     kept = {node for each in own if each.purpose is not Purpose.LONG_WAIT for node in each.nodes}
     return [
         other._replace(shares=tuple(share for share in other.shares if share.node not in kept))
