@@ -6,7 +6,6 @@ from typing import Final
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, Payload
-from ganger.domain.state.gpu.stuck import newly_stuck
 from ganger.domain.state.state import State
 from ganger.live.recording.arrivals import Arrival
 from ganger.live.recording.handover import SchedulerRole
@@ -22,6 +21,7 @@ from ganger.live.scheduling.name_lease import NameLease
 from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
 from ganger.live.scheduling.requests import Requests
 from ganger.live.scheduling.status_reporter import StatusReporter
+from ganger.live.scheduling.stuck_pods import StuckPods
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import LIVE, Decider
 
@@ -65,6 +65,7 @@ class Term:
         self._figures = reporter.figures
         self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=reporter.figures.timed)
         self._versions = ResourceVersions()
+        self._stuck_pods = StuckPods()
         self._actuators = actuators(reporter)
         self._unseen_events: dict[int, list[Event]] = {}
         """By index of the actuator: the events since its last turn; no entry before its first turn."""
@@ -97,7 +98,7 @@ class Term:
         if configured:
             commit(configured)
         with cluster.lock:
-            stuck = newly_stuck(cluster.state, cluster.clock.now())
+            stuck = self._stuck_pods.due(cluster.state, cluster.clock.now())
         if stuck:
             commit(stuck)
         with cluster.lock:

@@ -1,0 +1,38 @@
+"""A kubelet's last delete does not make a Pod stuck."""
+
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log.events import SchedulerConfigured
+from ganger.domain.state.gpu.stuck import newly_stuck
+from ganger.live.scheduling.stuck_pods import REMOVED_WITHIN_US, StuckPods
+from support.objects.build import START
+from tests.live.scheduling.test_rules import Scheduled, pod
+
+
+def terminating(grace):
+    """It was told to stop five minutes ago."""
+    made = pod("victim")
+    made["spec"]["nodeName"] = "n"
+    ends = rfc3339(START + (grace - 300) * SECOND)
+    made["metadata"] |= {"deletionTimestamp": ends, "deletionGracePeriodSeconds": grace}
+    return made
+
+
+def world_with(*graces):
+    world = Scheduled()
+    world.add(SchedulerConfigured(gpu=GpuPolicy()))
+    world.see(*map(terminating, graces))
+    return world
+
+
+def test_a_pod_whose_grace_period_drops_to_0_is_stuck_only_if_it_stays():
+    assert newly_stuck(world_with(600).state, START) == []
+    state, stuck = world_with(600, 0).state, StuckPods()
+    assert newly_stuck(state, START)
+    assert stuck.due(state, START) == []
+    assert stuck.due(state, START + REMOVED_WITHIN_US) == newly_stuck(state, START)
+
+
+def test_a_pod_that_outlasts_its_grace_period_is_stuck_at_once():
+    (stuck,) = StuckPods().due(world_with(30).state, START)
+    assert stuck.pod == "default/victim"
