@@ -37,6 +37,7 @@ from benchmarks.reference_commit import COMMIT, TODAY, reference_source
 from benchmarks.schedule import LEASE
 from benchmarks.workbench import cpu_s
 from ganger.domain.kube.kinds import NAMESPACE, POD
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import GroupAttempted, NodesHeld
 from ganger.domain.log.upcasters import CURRENT
@@ -84,7 +85,7 @@ def _with_backlog(few: int, runs: int) -> list[Row]:
                 small.wait_for_conditions()
                 starts[few].append(small.cpu_s_a_start())
             starts[many].append(large.cpu_s_a_start())
-            print(f"cpu seconds of first passes {passes}, of a start {starts}", file=sys.stderr)
+            print(f"first passes {_last_of(passes)}; a start {_last_of(starts)}", file=sys.stderr)
     start = {waiting: statistics.median(each) for waiting, each in starts.items()}
     first = {waiting: statistics.median(each) for waiting, each in passes.items()}
     return [
@@ -103,6 +104,10 @@ def _with_backlog(few: int, runs: int) -> list[Row]:
             THE_COST,
         ),
     ]
+
+
+def _last_of(seconds: dict[int, list[float]]) -> str:
+    return ", ".join(f"{each[-1]:.3f} s with {waiting:,}" for waiting, each in seconds.items())
 
 
 @contextmanager
@@ -162,7 +167,7 @@ class Sweep:
         self.first_pass_s, _ = first_pass(ganger, log, len(server.waiting))
 
     def wait_for_conditions(self) -> None:
-        """Wait until all Pods have their condition. Then a Job ends on the held node."""
+        """Wait until the conditions of all Pods tell of the hold. Then a Job ends on the held node."""
         server = self._server
         for _ in polls(self._ganger, "written all conditions"):
             if len(server.patched) >= len(server.waiting):
@@ -173,9 +178,8 @@ class Sweep:
     def cpu_s_a_start(self) -> float:
         server, held, before = self._server, held_node(self._log), cpu_s(self._ganger.pid)
         for _ in range(STARTS // ENDING_TOGETHER):
-            for number in [number for number, name in server.running_on.items() if name != held][
-                :ENDING_TOGETHER
-            ]:
+            elsewhere = [number for number, name in server.running_on.items() if name != held]
+            for number in elsewhere[:ENDING_TOGETHER]:
                 server.end(number)
                 server.submit()
             for _ in polls(self._ganger, "started the next Jobs"):
@@ -197,6 +201,7 @@ class SweepApiServer(JobsApiServer):
         self.waiting: dict[str, int] = {}
         """By the name of the Pod."""
         self.patched: set[str] = set()
+        """The paths of the Pods whose condition has told of the hold."""
         self._submitted, self._next_bookmark_s = 0, 0.0
         holder = pod("holder", gpu=GPUS_A_NODE, schedulerName="ganger")
         holder["metadata"]["creationTimestamp"] = _seconds_ago(30 * _DAY_S)
@@ -241,7 +246,7 @@ class SweepApiServer(JobsApiServer):
             self.put(NAMESPACE, {"metadata": {"name": "default"}})
 
     def answer(self, method: str, path: str, body: Any) -> tuple[int, Any]:
-        if method == "PATCH" and "/pods/" in path:
+        if method == "PATCH" and "/pods/" in path and HELD_ROOM_MESSAGE in json.dumps(body):
             self.patched.add(path)
         answer: tuple[int, Any] = super().answer(method, path, body)
         return answer

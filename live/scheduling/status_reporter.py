@@ -53,6 +53,8 @@ EXPLAINING_SHARE: Final = 10
 """After a search for a cause, the next search waits, so that searches get about 1/10 of the loop's time."""
 EXPLAINING_S: Final = 0.02
 """For so long, further searches follow the first one of a turn."""
+CAUSE_WITHIN_US: Final = 60 * SECOND
+"""An Event that has waited so long for a search is written without its cause."""
 
 Because: TypeAlias = Callable[[Cluster, str, int], str]
 """Why an entity waits, given its name and a time in microseconds, for its namespace; empty if unknown."""
@@ -73,8 +75,8 @@ class StatusReporter:
         """When the Pods of each changed entity get their status."""
         self._refused: dict[str, None] = {}
         """The unschedulable entities whose Pods have yet to get their FailedScheduling Event."""
-        self._unexplained: dict[str, None] = {}
-        """More of them, which wait for a search for their cause."""
+        self._unexplained: dict[str, int] = {}
+        """More of them, which wait for a search for their cause, and since when. The oldest is first."""
         self._causes: dict[str, tuple[bytes, str]] = {}
         """By unschedulable entity: the digest of its findings, and the cause that was found for them."""
         self._victims: dict[str, tuple[Pod, What, str]] = {}
@@ -246,12 +248,19 @@ class StatusReporter:
             del self._refused[name]
             entity = state.queue.entities[name]
             if (cause := self._known_cause(entity)) is None:
-                self._unexplained[name] = None
+                self._unexplained.setdefault(name, now)
             else:
                 self._unexplained.pop(name, None)
                 self._add_refusal(state, entity, cause, now)
-        if self._unexplained and time.monotonic() >= self._explains_from_s:
+        # After a decision, more decisions or a binding may be due. A search would delay them.
+        has_decided = any(isinstance(each.payload, ev.GroupAttempted) for each in turn_context.events)
+        if self._unexplained and not has_decided and time.monotonic() >= self._explains_from_s:
             self._explain_some(turn_context.cluster, now)
+        for name, since_us in list(islice(self._unexplained.items(), MOST_A_TURN)):
+            if now < since_us + CAUSE_WITHIN_US:
+                break
+            del self._unexplained[name]
+            self._add_refusal(state, state.queue.entities[name], "", now)
 
     def _explain_some(self, cluster: Cluster, now: int) -> None:
         """Search for some causes. The first search in a State builds indexes that make the others fast."""

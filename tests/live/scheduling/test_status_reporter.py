@@ -1,6 +1,7 @@
 """Conditions, nominated nodes, Events and metrics, for decisions that a test carries out itself."""
 
 import copy
+import math
 from collections import deque
 
 import pytest
@@ -31,7 +32,12 @@ from ganger.live.scheduling.actuator import TurnContext
 from ganger.live.scheduling.figures import SchedulerFigures
 from ganger.live.scheduling.kube_events import BURST, EventWriter
 from ganger.live.scheduling.requests import ServerAnswer, no_answer
-from ganger.live.scheduling.status_reporter import REMIND_EVERY_US, StatusReporter, with_cause
+from ganger.live.scheduling.status_reporter import (
+    CAUSE_WITHIN_US,
+    REMIND_EVERY_US,
+    StatusReporter,
+    with_cause,
+)
 from ganger.queries.why.because import because
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -167,6 +173,27 @@ def test_every_member_of_a_refused_gang_says_so_and_why(world):
         assert "secret" not in note
     assert world.server.patches == ["g0", "g1", "g2"]
     assert len(world.server.events) == 3
+
+
+def test_an_event_waits_for_its_cause_only_for_a_while(world):
+    world.put(*_gang(3, 3))
+    world.decide()
+    world.reporter._explains_from_s = math.inf  # other gangs have used the time for searches
+    for wait_us, events in ((0, 0), (CAUSE_WITHIN_US - 1, 0), (1, 1)):
+        world.now += wait_us
+        world.turn()
+        world.server.serve_all()
+        assert len(world.notes("g0")) == events
+    assert "Because" not in world.notes("g0")[0]
+
+
+def test_no_cause_is_searched_in_a_turn_with_a_decision(world):
+    world.put(*_gang(3, 3))
+    world.decide()
+    world.turn()
+    assert world.asked == []
+    world.turn()
+    assert world.asked == ["PodGroup/ml/g"]
 
 
 def test_a_new_leader_writes_only_what_differs(world):
