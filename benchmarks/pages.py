@@ -62,9 +62,10 @@ def _pages_of(file: Path) -> tuple[float, float]:
 
         try:
             assert server.stdout is not None
-            page = server.stdout.readline().strip()
+            root = server.stdout.readline().strip().removesuffix("/ui")
+            page = f"{root}/ui?check=all"  # else a slow machine would check fewer jobs
             _fetch(page)
-            return cpu_s(server.pid), cpu_of(page) / cpu_of(f"{page.removesuffix('/ui')}/ganger/v1/why")
+            return cpu_s(server.pid), cpu_of(page) / cpu_of(f"{root}/ganger/v1/why")
         finally:
             server.terminate()
 

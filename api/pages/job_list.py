@@ -144,12 +144,13 @@ class FirstPage:
         """The last check, if the log has not changed since. Causes also change with time, but slowly."""
         query, page, kept = self._query, self._page, self._served.pages
         access, within_s = access_of(self._request), page.within_s(kept)
-        key = access.user, query.namespace, query.at is None, within_s
+        key = access.user, query.namespace, query.at is None
         is_browsing = bool(self._request.query_params.keys() & {"after", "sort", "cause"})
         last: _Checked | None = kept.job_lists.get((*key, page.position))
         if last is not None and all(access.has(right) == has for right, has in last.rights.items()):
+            is_enough = within_s is not None or not last.jobs.unchecked
             age = page.moment.now - parse_rfc3339(last.jobs.at.time)
-            if age == 0 or (is_browsing and query.at is None and 0 < age <= _KEPT_US):
+            if is_enough and (age == 0 or (is_browsing and query.at is None and 0 < age <= _KEPT_US)):
                 return last._replace(rows=[row.later_by(age) for row in last.rows])
         checked = self._check(within_s)
         kept.job_lists.put((*key, checked.jobs.at.position), checked)

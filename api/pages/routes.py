@@ -87,11 +87,12 @@ class _ObjectQuery(BaseModel):
     holders: int = Field(0, ge=0)
     overtakers: int = Field(0, ge=0)
     nodes: int = Field(0, ge=0)
+    domains: int = Field(0, ge=0)
 
     def begin(self, page: PageFrame, subject: str) -> None:
         """Tell `page` what it is about, and where its lists begin."""
         page.names.own = subject
-        page.begin_lists({"holders": self.holders, "overtakers": self.overtakers, "nodes": self.nodes})
+        page.begin_lists(self.model_dump(include={"holders", "overtakers", "nodes", "domains"}))
 
 
 ObjectQuery = Annotated[_ObjectQuery, Query()]
@@ -224,10 +225,9 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
     parts = [partial(chart_part, request, served, page, partial(job_in_time, Excerpt(cluster, job)))]
     parts += [partial(map_part, cluster, page, told, job)] if told.verdict is not VerdictKind.DELETED else []
     parts += [partial(gantt_part, cluster, page, told)] if told.object.kind in SCHEDULED_KINDS else []
-    parts += [partial(page.later_part, "help.html", search)] if has_help else []
-    return with_later_parts(
-        answer, *parts, partial(story_part, request, cluster, page, job, query.story, query.rivals)
-    )
+    parts += [partial(story_part, request, cluster, page, job, query.story, query.rivals)]
+    parts += [partial(page.later_part, "help.html", search)] if has_help else []  # it takes longest
+    return with_later_parts(answer, *parts)
 
 
 def _object(request: Request, served: Served, kind: Kind, key: str, query: _ObjectQuery) -> Response:

@@ -12,9 +12,11 @@ from hypothesis import strategies as st
 
 from ganger.api.pages import job_list, quota, story
 from ganger.api.pages.paging import page_of
+from ganger.api.pages.routes import MEMBERS
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
+from ganger.queries.overview import CheckingTime
 from ganger.queries.report.projection import Unfinished, projection_of
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
@@ -157,7 +159,32 @@ def test_a_page_out_of_time_says_what_it_left_out(either: Api) -> None:
     whole = _page(either, _link(text, "Check all jobs")).text
     assert f"{COPIES + 1} jobs have not started" in whole
     assert "not yet admitted" in whole
+    assert "checked in time" not in _page(either, "/ui").text
     assert "in time" not in whole.replace("point in time", "")
+
+
+def test_the_totals_of_some_jobs_do_not_claim_to_be_whole(
+    backlog: Api, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    allows = CheckingTime.allows_another
+    turns = iter((True, True))
+    monkeypatch.setattr(CheckingTime, "allows_another", lambda limit: next(turns, None) or allows(limit))
+    backlog.served.pages.patience_s = 0
+    text = _page(backlog, "/ui").text
+    assert f"At least 2 jobs have not started. {COPIES - 1} more may wait." in text
+    assert "16+ GPUs requested and waiting" in text
+
+
+def test_the_lists_of_an_object_come_in_pages(api: Api) -> None:
+    names = [f"p{number:02}" for number in range(MEMBERS + 1)]
+    api.served.cluster.apply(
+        [node("n", cpu=str(len(names))), *(pod(name, cpu="1", node="n") for name in names)]
+    )
+    api.served.cluster.apply([pod("waits", cpu="1")])
+    api.settle()
+    assert _on_all_pages(api, "/ui/nodes/n", r'pods/(p\d+)">Pod default/\w+</a>,?\n') == names
+    holders = _on_all_pages(api, "/ui/namespaces/default/pods/waits", r'"object"><a [^>]*>Pod default/(\w+)')
+    assert sorted(holders) == names
 
 
 def test_a_stopped_projection_goes_on_to_the_same_rows(backlog: Api, tmp_path: Path) -> None:

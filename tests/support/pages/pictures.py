@@ -1,36 +1,46 @@
-"""`make pictures`: the pictures of the web page in `docs/pictures`, from the log of the demo."""
+"""`make pictures`: the pictures of the web page in `docs/pictures`, of the demo and of a day of Kueue."""
 
 from contextlib import chdir
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from examples import demo
+from ganger.cli.main import run
 from support.commands.serving import serving
 from support.pages.browser import browser
-from support.paths import REPO
+from support.paths import REPO, TESTS
 
 FOLDER = REPO / "docs" / "pictures"
 MOMENT = "at=2026-01-19T00:00:00Z"
 GANG = f"/ui/namespaces/default/podgroups/kalos-192?{MOMENT}"
 DESK, PHONE = {"width": 1280, "height": 800}, {"width": 390, "height": 844}
+TALL = {"width": 1280, "height": 1000}
+
+DAY = TESTS / "saved_clusters" / "day" / "reclaim.jsonl.zst"
+BUSY = "at=2026-12-26T16:51:40Z"
 
 PICTURES = {
+    "backlog": (f"/clusters/kueue/ui?{BUSY}", TALL, "light"),
     "gang": (GANG, DESK, "light"),
     "gang-phone": (GANG, PHONE, "dark"),
-    "overview": (f"/ui?{MOMENT}", DESK, "dark"),
-    "report": ("/ui/report?by=size", DESK, "light"),
+    "job": ("/clusters/kueue/ui/namespaces/speech/jobs/j136?at=2026-12-26T16:50:30Z", DESK, "light"),
+    "nodes": (f"/clusters/kueue/ui/nodes?{BUSY}", DESK, "dark"),
+    "report": ("/ui/report?by=size&check=all", DESK, "light"),
 }
+WHOLE = ("gang", "job", "report")
 
 
 def main() -> None:
-    """Run the demo's trace in a temporary folder, serve it, and take each picture."""
+    """Run the demo's trace in a temporary folder, import the day, serve both, and take each picture."""
     with TemporaryDirectory() as folder, chdir(folder):
         demo.simulate_trace()
+        if run(["--store", demo.STORE, "--cluster", "kueue", "log", "import", str(DAY)]):
+            raise SystemExit(f"{DAY} was not imported")
         with serving(Path(folder), "--no-worker", store=demo.STORE) as server, browser() as chromium:
             for name, (path, size, mode) in PICTURES.items():
                 page = chromium.new_page(viewport=size, color_scheme=mode)
-                page.goto(server.url + path)
-                page.screenshot(path=FOLDER / f"{name}.png", full_page=name in ("gang", "report"))
+                page.goto(server.url + path, timeout=0)
+                page.screenshot(path=FOLDER / f"{name}.png", full_page=name in WHOLE)
                 print(FOLDER / f"{name}.png")
 
 
