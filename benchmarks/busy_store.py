@@ -1,12 +1,14 @@
 """The store of `ganger schedule` for a full GPU cluster, in which equal gangs wait in a line."""
 
 import json
-from contextlib import closing
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Final
 
 from benchmarks.busy_dump import Manifest, gpu_node, gpu_pod, with_identity
 from ganger.cli.settings import DEFAULT_CLUSTER
+from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.live.observing.observer import Observation
@@ -29,17 +31,27 @@ def write_store(path: Path) -> None:
         *(_member(f"run-{number // 8}", 8, number, name) for number, name in enumerate(names)),
         *(_member(f"queued-{gang}", SIZE, number, "") for gang in range(GANGS) for number in range(SIZE)),
     ]
+    with scheduled(path, with_identity(iter(objects))):
+        pass
+
+
+@contextmanager
+def scheduled(path: Path, objects: Iterable[Manifest], *settings: SchedulerConfigured) -> Iterator[Cluster]:
+    """The cluster of a new store, in which the scheduler has read `objects` and has made all decisions."""
     with closing(open_store(str(path), create=True, durable=False)) as store:
         cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=SystemClock())
         writer = RecordWriter(cluster, "uid", reconciler=Reconciling)
         assert cluster.state.observed is not None
-        writer.write((), {}, cluster.state.observed.handed_to(("ganger",)))
-        bodies = with_identity(iter(objects))
-        writer.write(
-            [Observation("ADDED", "", each["kind"], json.dumps(each).encode()) for each in bodies], {}
-        )
+        writer.write((), {}, [*cluster.state.observed.handed_to(("ganger",)), *settings])
+        writer.write([_added(each) for each in objects], {})
         while (decision := decide(cluster.state, cluster.clock.now())) is not None:
             cluster.commit(decision)
+        yield cluster
+
+
+def _added(manifest: Manifest) -> Observation:
+    group = manifest["apiVersion"].rpartition("/")[0]
+    return Observation("ADDED", group, manifest["kind"], json.dumps(manifest).encode())
 
 
 def _member(gang: str, size: int, number: int, node: str) -> Manifest:

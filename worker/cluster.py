@@ -251,16 +251,18 @@ class Cluster:
             raise Expired(f"there is no event at position {position}")
         return CURRENT.event(stored.type, stored.line)
 
+    def events_at(self, positions: Collection[int]) -> dict[int, Event]:
+        """The events at those of `positions` that the log has."""
+        stored = self.log.read_positions(list(positions))
+        return {each.position: CURRENT.event(each.type, each.line) for each in stored}
+
     def manifest_at(self, position: int) -> dict[str, Any]:
         """The manifest in the event at `position`. Raises CorruptLog if it has none."""
         return manifest_in(self.event(position))
 
     def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
         """The manifests at `positions`. Raises CorruptLog if an event has none, Expired if it is gone."""
-        found = {
-            each.position: manifest_in(CURRENT.event(each.type, each.line))
-            for each in self.log.read_positions(list(positions))
-        }
+        found = {position: manifest_in(each) for position, each in self.events_at(positions).items()}
         missing = set(positions).difference(found)
         if missing:
             raise Expired(f"there is no event at position {min(missing)}")

@@ -135,6 +135,9 @@ class ListedCluster(Cluster):
     def event(self, position: int) -> Event:
         return self._events[position - 1] if 0 < position <= len(self._events) else super().event(position)
 
+    def events_at(self, positions: Collection[int]) -> dict[int, Event]:
+        return {each: self._events[each - 1] for each in positions if 0 < each <= len(self._events)}
+
     def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
         return {position: self.manifest_at(position) for position in positions}
 

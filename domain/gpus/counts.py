@@ -4,7 +4,7 @@ A Pod on a node counts by that node. Any other counts by the nodes that it could
 on the one with the largest devices.
 """
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -62,7 +62,7 @@ class GpuCounts:
         self._devices: dict[str, list[GpuDevice]] = {}
         self._divided: set[str] = set()
         self._unchecked: set[str] | None = None
-        self._plain: dict[tuple[SchedulingSpec, Cards | None, GpuFraction | None, bool], PodGpus] = {}
+        self._plain: dict[Hashable, PodGpus] = {}
         self._requested: dict[tuple[DeviceRequest, str | None], Gpus] = {}
 
     def forget(self, nodes: Iterable[str]) -> None:
@@ -133,11 +133,15 @@ class GpuCounts:
         self, spec: SchedulingSpec, node: str | None, fraction: GpuFraction | None, *, is_admitted: bool
     ) -> PodGpus:
         cards = None if node is None else self.of_node(node)
-        if (found := self._plain.get(key := (spec, cards, fraction, is_admitted))) is not None:
+        fraction = fraction if fraction and may_have_fraction(spec) else None
+        shape = spec.shape  # its images differ from job to job, as do the labels in `spec`
+        asked = shape.requests, shape.node_selector, shape.required, shape.tolerations, bool(spec.entries)
+        key = asked, cards, fraction, is_admitted
+        if (found := self._plain.get(key)) is not None:
             return found
-        shape, named = spec.shape, self._named(spec)
+        named = self._named(spec)
         requests = gpu_amounts(shape.requests, named)
-        fraction = fraction if may_have_fraction(spec) and not requests else None
+        fraction = None if requests else fraction
         devices = tuple(each for each in requests if ANY_NODE.share(each[0], named).cards)
         need = Need(devices, shape.node_selector, shape.required, shape.tolerations if is_admitted else None)
         if not (requests or fraction or spec.entries):

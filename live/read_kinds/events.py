@@ -24,18 +24,23 @@ KUBE_EVENT: Final = ReadKind(
 """Kept in one form, whichever API it comes from. Its times are in microseconds."""
 
 SLOTS: Final = range(8)
+_SLOT_NAMES: Final = tuple(map(str, SLOTS))
 _UNNAMED: Final = "an unnamed reporter"
 
 
 def slot_key(namespace: str, uid: str, slot: int) -> str:
     """The key of a kept Event about an object. In files that were tidied up, a uid is a key."""
-    return f"{namespace}/{uid.replace('/', '_')}.{slot}"
+    return f"{_stem(namespace, uid)}{slot}"
+
+
+def _stem(namespace: str, uid: str) -> str:
+    return f"{namespace}/{uid.replace('/', '_')}."
 
 
 def kept_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]]:
     """The fields of the kept Events about an object."""
-    kept = state.read_objects.get(KUBE_EVENT.name, {})
-    return [kept[key].manifest for slot in SLOTS if (key := slot_key(namespace, uid, slot)) in kept]
+    kept, stem = state.read_objects.get(KUBE_EVENT.name, {}), _stem(namespace, uid)
+    return [kept[key].manifest for slot in _SLOT_NAMES if (key := stem + slot) in kept]
 
 
 def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:

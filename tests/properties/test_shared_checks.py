@@ -175,4 +175,4 @@ def test_jobs_of_kube_scheduler_and_kueue(seed):
 
 def test_the_generated_jobs_do_share_checks():
     assert sum(map(followers_in_sweeps, range(3))) > 10
-    assert sum(map(followers_in_dump, range(4))) > 10
+    assert sum(map(followers_in_dump, range(4))) > 5

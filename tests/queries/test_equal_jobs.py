@@ -1,10 +1,19 @@
 """The list of all jobs shares work among them, and still finds what `why` finds for each."""
 
+import json
+from collections import Counter
+from itertools import count
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 
+from benchmarks.kueue_sweep import write_sweep
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.quota.cycles import QuotaCycles
+from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
+from ganger.queries import overview
 from ganger.queries.overview import unstarted_jobs
 from ganger.queries.why.checks.scheduling.no_room import NoRoom
 from ganger.queries.why.question import why_job
@@ -53,3 +62,32 @@ def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):
     monkeypatch.setattr(NoRoom, "run", lambda check, case: calls.append("check") or run(check, case))
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
     assert (calls.count("copy"), calls.count("check")) == (1, 2 + 3)  # the findings of `wide` name its Pod
+
+
+def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
+    monkeypatch.setattr(overview, "time", SimpleNamespace(monotonic=count(1).__next__))
+    jobs = overview.overview_at(cluster, None, None, within_s=4)
+    assert (len(jobs.items), jobs.unchecked, jobs.is_whole) == (4, 5, False)
+    assert jobs.lacks[0].startswith("5 jobs that may wait were not checked in time, and are not listed")
+
+
+@pytest.mark.parametrize("strategy", ["BestEffortFIFO", "StrictFIFO"])
+@pytest.mark.parametrize("has_free_quota", [False, True])
+def test_a_sweep_in_kueue_builds_one_tree_and_one_line(strategy, has_free_quota, tmp_path, monkeypatch):
+    write_sweep(file := tmp_path / "sweep.json", 30, 1, strategy)
+    objects = json.loads(file.read_text())["items"]
+    objects = [each for each in objects if not (has_free_quota and "run-0" in each["metadata"]["name"])]
+    built = Counter()
+    for kind in (QuotaTree, QuotaCycles):
+        monkeypatch.setattr(kind, "__init__", counting(kind.__init__, built))
+    with observed(tmp_path, added(*objects), listed=True) as cluster:
+        assert len(unstarted_jobs(cluster, cluster.state, cluster.state.at, None)) == 30
+    assert built == Counter(QuotaTree=1, QuotaCycles=int(has_free_quota or strategy == "StrictFIFO"))
+
+
+def counting(init, built):
+    def counted(self, *args):
+        built[type(self).__name__] += 1
+        init(self, *args)
+
+    return counted

@@ -1,8 +1,8 @@
 """Jobs that ask for the same and find no room. Among all jobs of a State, their refusal is analysed once.
 
 A long queue has few sizes of job, and the analysis of a refusal reads all nodes. Two jobs are equal if all
-their Pods exist and wait, and if neither the scheduler nor a check of the stage `scheduling` can tell them
-apart. Their names and ages may differ.
+their Pods exist and wait, and if neither the scheduler nor a later stage can tell them apart.
+Their names and ages may differ.
 """
 
 from collections.abc import Hashable
@@ -11,16 +11,15 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple, replace
 
-from ganger.domain.kube.kinds import POD_GROUP, kind_named
+from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.live.advising.scheduler_verdicts import is_labelled
 from ganger.live.advising.unread_objects import is_list
-from ganger.queries.past.past_cluster import PastCluster
+from ganger.queries.past.history import attempt_in
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
@@ -34,9 +33,26 @@ def first_equal(case: Case) -> Case:
     return case.once(_earlier_equal) or case
 
 
+def may_have_equals(case: Case) -> bool:
+    """Whether it is one of many jobs, all its Pods exist and wait, and nothing else is known of them."""
+    job, state, unit = case.job, case.state, case.unit
+    if case.shared is None or unit is None or unit.entity is None or unit.entity.gate:
+        return False
+    if job.missing or len(unit.pods) != len(job.pods) or state.has_claims(job.pods):
+        return False
+    if any(pod.nominated or pod.deletion or was_refused(pod) or case.said(pod.uid) for pod in job.pods):
+        return False
+    if queued_workload(case) is not None:
+        return False
+    if (group := unit.group) is None:
+        return not job.groups
+    if group.kind != POD_GROUP.name or group.parent or group.followers or group.task_minimums:
+        return False
+    return job.groups == (group,) and (not group.foreign or _is_labelled(unit))
+
+
 def _earlier_equal(case: Case) -> Case | None:
-    unit = case.unit
-    if case.shared is None or unit is None or unit.entity is None or _is_special(case, unit):
+    if not case.once(may_have_equals) or (unit := case.unit) is None or unit.entity is None:
         return None
     likeness = _likeness(case, unit)
     if not unit.is_logged:
@@ -60,20 +76,10 @@ def _no_cases(_: Case) -> dict[Hashable, Case]:
     return {}
 
 
-def _is_special(case: Case, unit: SchedulingUnit) -> bool:
-    job, state, group = case.job, case.state, unit.group
-    assert unit.entity is not None
-    if job.missing or len(unit.pods) != len(job.pods) or unit.entity.gate or state.has_claims(job.pods):
-        return True
-    if any(pod.nominated or pod.deletion or was_refused(pod) or case.said(pod.uid) for pod in job.pods):
-        return True
-    if queued_workload(case) is not None:
-        return True
-    if group is None:
-        return bool(job.groups)
-    if group.kind != POD_GROUP.name or group.parent or group.followers or group.task_minimums:
-        return True
-    return job.groups != (group,) or (group.foreign and not is_labelled(unit.trial, group))
+def _is_labelled(unit: SchedulingUnit) -> bool:
+    from ganger.live.foreign.labelled import Labelled
+
+    return isinstance(unit.reported.system, Labelled)
 
 
 def _likeness(case: Case, unit: SchedulingUnit) -> Hashable:
@@ -127,14 +133,14 @@ def _as_queued(case: Case, entity: Entity) -> Hashable:
 
 def _first_as_logged(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
     """The findings of its last attempt count, unless a new attempt takes their place."""
-    record = unit.record
-    kind = kind_named(record.subject.partition("/")[0])
-    if (logged := PastCluster(case.cluster, case.state, case.now).attempt(kind, record)) is None:
+    shared, entity = case.shared, unit.entity
+    if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case
-    first = _first_with(case, (likeness, logged.attempt.scheduler))
+    likeness = likeness, attempt_in(shared.log.event(entity.last_attempt)).scheduler
+    first = _first_with(case, likeness)
     if first.unit is not None and first.unit.refusal_now is not None:
         return first
-    return _first_with(case, (likeness, logged.attempt.scheduler, _without_names(logged.findings)))
+    return _first_with(case, (likeness, _without_names(attempt_in(shared.log.event(entity.findings_at)))))
 
 
 def _without_names(found: GroupAttempted) -> bytes:

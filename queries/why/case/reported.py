@@ -11,9 +11,11 @@ from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_for_devices
 from ganger.live.advising.same_cause import causes_in
 from ganger.live.advising.scheduler_verdicts import (
+    HasManifests,
     Refusal,
     is_admitted,
     messages_about,
@@ -21,6 +23,7 @@ from ganger.live.advising.scheduler_verdicts import (
     system_of,
 )
 from ganger.live.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
+from ganger.live.jobs.per_state import once_per_state
 from ganger.live.read_kinds.events import events_about
 from ganger.live.reporters.binder import is_refused_binding
 from ganger.queries.why.case.pending_pods import PendingPods
@@ -32,7 +35,8 @@ if TYPE_CHECKING:
 class Reported:
     """Read from the conditions and Events about `unit`. In a simulated cluster, nothing is reported."""
 
-    def __init__(self, unit: PendingPods) -> None:
+    def __init__(self, unit: PendingPods, manifests: HasManifests) -> None:
+        self._manifests = manifests
         self.unit, self.cluster, self.state, self.group = unit, unit.cluster, unit.state, unit.group
 
     @cached_property
@@ -125,7 +129,7 @@ class Reported:
     @cached_property
     def system(self) -> "Adapter | None":
         """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
-        return system_of(self.unit.trial, self.group)
+        return system_of(self._manifests, self.group)
 
     @cached_property
     def admitted(self) -> bool | None:
@@ -142,12 +146,14 @@ class Reported:
         gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
         if gates:
             return next((each for each in ADAPTERS if all(map(each.owns_gate, gates))), None)
-        if self.system is None or self.group is None or self.admitted is not False:
+        if self.system is None or self.group is None:
             return None
         if self.unit.entity is not None:
-            return None if self.system.schedules or self.state.schedules else self.system
-        leaves = set(self.state.leaves_of(self.group.kind, self.group.key))
-        return None if any(pod.group in leaves for pod in self.state.pods.values()) else self.system
+            is_past_it = self.system.schedules or bool(self.state.schedules)
+        else:
+            leaves = self.state.leaves_of(self.group.kind, self.group.key)
+            is_past_it = not _groups_with_pods(self.state).isdisjoint(leaves)
+        return None if is_past_it or self.admitted is not False else self.system
 
     @property
     def waits_for_capacity(self) -> bool:
@@ -199,3 +205,9 @@ class Reported:
             if gate is not None and not any(unread_for_devices(self.state, pod)):
                 return Gate(plugin=gate.plugin, text=gate.text)
         return None
+
+
+@once_per_state
+def _groups_with_pods(state: State) -> set[str | None]:
+    """Pods that have ended count."""
+    return {pod.group for pod in state.pods.values()}

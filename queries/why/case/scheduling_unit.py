@@ -53,7 +53,7 @@ class SchedulingUnit(PendingPods):
 
     @cached_property
     def reported(self) -> Reported:
-        return Reported(self)
+        return Reported(self, self.trial if self.shared is None else self.shared.log)
 
     @cached_property
     def dry_run(self) -> DryRun:

@@ -22,8 +22,7 @@ class Check(ABC):
     """Whether the check runs only if no other check finds a blocking cause."""
 
     tells_equal_jobs_apart: ClassVar[bool] = False
-    """Whether the age of a job, or its place in a line, counts. Else equal jobs share the findings of a check
-    of the stage `scheduling`."""
+    """Whether it reads more of a job than equal jobs have in common, such as its age. Else they share it."""
 
     def applies(self, case: Case) -> bool:
         """Whether the check runs for this job. If not, the answer does not report its kinds as unread."""

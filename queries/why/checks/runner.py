@@ -1,6 +1,6 @@
 """Runs the checks of all stages on a Case."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 
 from msgspec.structs import replace
@@ -17,15 +17,14 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
 from ganger.queries.why.checks.queue.by_objects import passes_gang_queue
-from ganger.queries.why.checks.registry import checks_of
-from ganger.queries.why.checks.shared_checks import run_shared
+from ganger.queries.why.checks.shared_checks import results_of
 from ganger.queries.why.checks.started import has_started
 
 
 def findings_of(case: Case) -> list[Finding]:
     """What all checks find, the headline first."""
-    checks = {stage: [each for each in checks_of(stage) if each.applies(case)] for stage in _stages_of(case)}
-    found = [finding for stage, some in checks.items() for finding in _run(case, stage, some)]
+    checks = {stage: results_of(case, stage) for stage in _stages_of(case)}
+    found = [finding for some in checks.values() for of_check in some.values() for finding in of_check]
     for check in chain.from_iterable(checks.values()):
         if check.is_last_resort and not any(finding.is_blocking for finding in found):
             found += check.run(case)
@@ -41,13 +40,6 @@ def findings_of(case: Case) -> list[Finding]:
     if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
         found = [each for each in found if each.not_judged != (QUOTA,)]
     return headline_first([*found, *unread])
-
-
-def _run(case: Case, stage: Stage, checks: Sequence[Check]) -> list[Finding]:
-    regular = [each for each in checks if not each.is_last_resort]
-    if stage is Stage.SCHEDULING:
-        return run_shared(regular, case)
-    return [finding for check in regular for finding in check.run(case)]
 
 
 def _without_useless_placement(found: Sequence[Finding]) -> Sequence[Finding]:
@@ -113,7 +105,7 @@ def _nothing_found(case: Case) -> Finding:
     )
 
 
-def _not_read(case: Case, stage: Stage, checks: Sequence[Check]) -> Iterator[Finding]:
+def _not_read(case: Case, stage: Stage, checks: Iterable[Check]) -> Iterator[Finding]:
     """One finding for all kinds that the checks of a stage lack."""
     unread = list(
         dict.fromkeys(kind.kind for each in checks for kind in each.reads if not case.has_read(kind))

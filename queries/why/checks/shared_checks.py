@@ -1,36 +1,69 @@
-"""Runs a check for a job, or takes the findings that it had for an equal job."""
+"""Runs the checks of a stage for a job, or takes the findings that they had for an equal job."""
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Audience, joined
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.equal_jobs import first_equal
+from ganger.queries.why.case.equal_jobs import first_equal, may_have_equals
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.registry import checks_of
+
+Results: TypeAlias = dict[Check, Sequence[Finding]]
+"""The checks that apply to a job, in their order, with their findings. No last resort has run yet."""
+
+_ForEquals: TypeAlias = dict[Check, Sequence[Finding] | None]
+"""The checks that may apply to an equal job, with its findings; None for a check that it needs itself."""
 
 
-def run_shared(checks: Sequence[Check], case: Case) -> list[Finding]:
-    """The findings of `checks`, which are of the stage `scheduling` and apply to `case`.
+def results_of(case: Case, stage: Stage) -> Results:
+    if case.shared is None or _reads_own_objects(case, stage):
+        return _run(case, checks_of(stage))
+    first = first_equal(case)
+    kept = first.once(_nothing_kept)
+    if first is case or stage not in kept:
+        results = _run(case, checks_of(stage))
+        if first is case and case.once(may_have_equals):
+            kept[stage] = _for_equals(case, stage, results)
+        return results
+    results = {}
+    for check, found in kept[stage].items():
+        if found is None:
+            results |= _run(case, [check])
+        else:
+            results[check] = found and [_with_own_quote(case, each) for each in found]
+    return results
 
-    Findings of an equal job come without remedies, since these edit its objects.
-    """
-    first, found = first_equal(case), list[Finding]()
-    kept, is_first = first.once(_no_findings), first is case and case.shared is not None
-    for check in checks:
-        if first is not case and check in kept:
-            found += (_with_own_quote(case, each) for each in kept[check])
-            continue
-        found += (own := list(check.run(case)))
-        if is_first and not check.tells_equal_jobs_apart and all(_is_general(case, each) for each in own):
-            kept[check] = [replace(each, remedies=()) for each in own]
-    return found
+
+def _reads_own_objects(case: Case, stage: Stage) -> bool:
+    """A job that is not known to have all its Pods may have Events about those that were not created."""
+    return stage is Stage.CONTROLLER or (stage is Stage.CREATION and case.job.wanted is None)
 
 
-def _no_findings(_: Case) -> dict[Check, list[Finding]]:
+def _run(case: Case, checks: Iterable[Check]) -> Results:
+    return {
+        each: [] if each.is_last_resort else list(each.run(case)) for each in checks if each.applies(case)
+    }
+
+
+def _nothing_kept(_: Case) -> dict[Stage, _ForEquals]:
     return {}
+
+
+def _for_equals(case: Case, stage: Stage, results: Results) -> _ForEquals:
+    """Remedies are left out: they edit the objects of the first job, and no list of jobs shows them."""
+    kept: _ForEquals = {}
+    for check in checks_of(stage):
+        found = results.get(check, ())
+        if check.tells_equal_jobs_apart or not all(_is_general(case, each) for each in found):
+            kept[check] = None
+        elif check in results:
+            kept[check] = [replace(each, remedies=()) for each in found]
+    return kept
 
 
 def _with_own_quote(case: Case, finding: Finding) -> Finding:

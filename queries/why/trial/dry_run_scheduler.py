@@ -21,6 +21,7 @@ from ganger.domain.state.state import State
 from ganger.live.advising.logged_advice import last_advice
 from ganger.live.advising.scheduler_verdicts import Refusal
 from ganger.live.advising.second_scheduler import first_verdict_of_attempt
+from ganger.queries.why.trial.read_ahead import ReadAhead
 from ganger.queries.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -78,6 +79,7 @@ class SharedCopy:
     def __init__(self, cluster: Cluster, state: State, now: int) -> None:
         self.trial = Trial(cluster, state, now)
         self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
+        self.log = ReadAhead(cluster, state)
         self.computed: dict[object, object] = {}
         self._state = state
 

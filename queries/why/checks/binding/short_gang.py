@@ -17,6 +17,7 @@ _SUMMARY: Final = ("its gang is below its minimum",)
 
 class ShortGang(Check):
     codes = ("binding.short",)
+    tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
         if not case.job.parts and (short := case.once(shortfall_of)) is not None:

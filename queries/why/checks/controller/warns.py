@@ -24,6 +24,8 @@ class WarnsCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         parts = [part for part, _ in going_parts(case) if not is_general(part)]
+        if not parts:
+            return
         refused = _refused_later(case, parts)
         if not case.once(enough_run):
             if (warning := refused or current_warning(case, parts)) is not None:

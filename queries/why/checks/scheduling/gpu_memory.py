@@ -24,6 +24,7 @@ _MIB: Final = 2**20
 
 class GpuMemory(Check):
     codes = ("scheduling.gpuMemory",)
+    tells_equal_jobs_apart = True
 
     def applies(self, case: Case) -> bool:
         if case.state.observed is None:

@@ -201,7 +201,8 @@ def until(kept: Reservation) -> str:
 
 
 def waiting_job(case: Case, entity: str) -> Ref:
-    return jobs_of(case, [next(case.state.pending_of(case.state.queue.entities[entity]))])[0]
+    pods = case.state.pending_of(case.state.queue.entities[entity])
+    return case.once_for_all(lambda _: jobs_of(case, [next(pods)])[0], (waiting_job, entity))
 
 
 def jobs_of(case: Case, pods: Iterable[Pod]) -> list[Ref]:

@@ -23,6 +23,7 @@ _LEADERS: Final = ("chief", "driver", "head", "launcher", "leader", "master", "m
 
 class EndedLeader(Check):
     codes = ("startup.leaderEnded", "startup.podsLeftOver")
+    tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
         if case.forked_at is not None or not (active := list(filter(is_active, case.job.pods))):
