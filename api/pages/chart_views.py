@@ -45,7 +45,10 @@ class ChartView(NamedTuple):
         """The style and the meaning of each colour."""
         yield "key runs", "started" if self.resource == JOBS else "in use"
         if self.resource == JOBS or any(each.queued for each in self.levels):
-            yield from (("key waits", "admitted, but waiting"), ("key queued", "not yet admitted by a queue"))
+            yield from (
+                ("key waits", "waiting: admitted or evicted"),
+                ("key queued", "waiting: not yet admitted"),
+            )
         else:
             yield "key waits", f"requested by {'waiting jobs' if self.resource == CARDS else 'pending Pods'}"
         if self.resource != JOBS:
