@@ -16,6 +16,7 @@ from ganger.live.creation.missing_pods import creation_of
 from ganger.live.jobs.reader import is_active
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.equal_jobs import first_equal
 from ganger.queries.why.case.job_gpus import Counted, counts_in, of_pods, of_template
 from ganger.queries.why.checks.started import failing_containers, runs, runs_on_lost_node
 from ganger.queries.why.trial.admitted_gangs import why_not_planned
@@ -30,6 +31,10 @@ class Demand(NamedTuple):
 
 def demand_of(case: Case) -> Demand:
     """That of the Pods that it has and lacks. A Pod whose requests are not known counts with no GPUs."""
+    return (case if case.job.pods else first_equal(case)).once(_demand)
+
+
+def _demand(case: Case) -> Demand:
     job = case.job
     counted = list(_said_by_groups(case) if job.wanted is None and not job.pods else _wanted(case))
     return Demand(total_of(counted), tuple(sorted({name for _, each in counted for name in each.unknown})))

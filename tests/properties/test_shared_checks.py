@@ -6,6 +6,7 @@ from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
@@ -17,15 +18,19 @@ from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.waiting.job_demand import demand_of
 from ganger.queries.why.case.equal_jobs import first_equal
 from ganger.queries.why.many_jobs import ManyJobs
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from support.objects.busy_clusters import BusyCluster
+from support.objects.saved import saved_clusters
+from support.objects.sweeps import as_sweep
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed
-from support.suite.rounds import rounds
+from support.suite.rounds import rounds, sample
 
+SAVED = dict(saved_clusters())
 SEEDS = st.integers(0, 10**6)
 
 
@@ -36,7 +41,8 @@ def assert_shared_as_alone(cluster, now):
     for ref in all_jobs(cluster, state, None):
         alone = ManyJobs(cluster, state, now)
         case, shared = together.checked(together.case_of(ref))
-        assert without_remedies(shared) == without_remedies(alone.checked(alone.case_of(ref))[1]), ref
+        single, own = alone.checked(alone.case_of(ref))
+        assert (without_remedies(shared), demand_of(case)) == (without_remedies(own), demand_of(single)), ref
         followers += first_equal(case) is not case
     return followers
 
@@ -171,6 +177,12 @@ def test_jobs_of_ganger_schedule(seed):
 @given(SEEDS)
 def test_jobs_of_kube_scheduler_and_kueue(seed):
     followers_in_dump(seed)
+
+
+@pytest.mark.parametrize("name", sample(SAVED, every=12))
+def test_sweeps_of_the_jobs_of_saved_clusters(name, tmp_path):
+    with observed(tmp_path, added(*as_sweep(SAVED[name], 2)), listed=True) as cluster:
+        assert_shared_as_alone(cluster, cluster.state.at)
 
 
 def test_the_generated_jobs_do_share_checks():

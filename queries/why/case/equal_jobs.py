@@ -1,8 +1,7 @@
-"""Jobs that ask for the same and find no room. Among all jobs of a State, their refusal is analysed once.
+"""Jobs that ask for the same, and wait for the same reason. Among all jobs of a State, one is analysed.
 
-A long queue has few sizes of job, and the analysis of a refusal reads all nodes. Two jobs are equal if all
-their Pods exist and wait, and if neither the scheduler nor a later stage can tell them apart.
-Their names and ages may differ.
+A long queue has few kinds of job. Two jobs are equal if all their Pods exist and the scheduler refuses them
+alike, or if Kueue keeps both suspended and they would create the same Pods. Their names and ages may differ.
 """
 
 from collections.abc import Hashable
@@ -19,6 +18,9 @@ from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.live.advising.unread_objects import is_list
+from ganger.live.creation.refusals import creation_refusal
+from ganger.live.jobs.reader import PodRole
+from ganger.live.jobs.registry import READER_OF
 from ganger.queries.past.history import attempt_in
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
@@ -29,20 +31,24 @@ _MOST_KEPT: Final = 500
 
 
 def first_equal(case: Case) -> Case:
-    """The first Case of an equal job that is refused; else `case` itself."""
+    """The first Case of an equal job; else `case` itself."""
     return case.once(_earlier_equal) or case
 
 
 def may_have_equals(case: Case) -> bool:
-    """Whether it is one of many jobs, all its Pods exist and wait, and nothing else is known of them."""
-    job, state, unit = case.job, case.state, case.unit
-    if case.shared is None or unit is None or unit.entity is None or unit.entity.gate:
+    if case.shared is None or case.unit is None:
         return False
-    if job.missing or len(unit.pods) != len(job.pods) or state.has_claims(job.pods):
+    return _all_pods_wait(case, case.unit) if case.job.pods else _waits_in_kueue(case, case.unit)
+
+
+def _all_pods_wait(case: Case, unit: SchedulingUnit) -> bool:
+    """Whether all its Pods exist and wait together, and nothing else is known of them."""
+    job, state = case.job, case.state
+    if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
         return False
     if any(pod.nominated or pod.deletion or was_refused(pod) or case.said(pod.uid) for pod in job.pods):
         return False
-    if queued_workload(case) is not None:
+    if state.has_claims(job.pods) or queued_workload(case) is not None:
         return False
     if (group := unit.group) is None:
         return not job.groups
@@ -51,18 +57,41 @@ def may_have_equals(case: Case) -> bool:
     return job.groups == (group,) and (not group.foreign or _is_labelled(unit))
 
 
+def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:
+    """Whether it is one suspended object whose Workload lacks quota, and no Pod of it was refused."""
+    job = case.job
+    if len(job.parts) != 1 or (facts := job.parts[0].facts) is None or not facts.suspended:
+        return False
+    if facts.has_ended or facts.operator_status or queued_workload(case) is None:
+        return False
+    if any(map(creation_refusal, case.said(job.parts[0].uid))) or job.groups != (unit.group,):
+        return False
+    return unit.standing is Standing.NOT_ADMITTED and not unit.reported.waits_for_capacity
+
+
 def _earlier_equal(case: Case) -> Case | None:
-    if not case.once(may_have_equals) or (unit := case.unit) is None or unit.entity is None:
+    if not case.once(may_have_equals) or (unit := case.unit) is None:
         return None
-    likeness = _likeness(case, unit)
+    if not case.job.pods:
+        first = _first_with(case, (_of_job(case), _of_templates(case), _as_reported(case, unit)))
+    else:
+        first = _first_refused(case, unit)
+    return None if first is case else first
+
+
+def _first_refused(case: Case, unit: SchedulingUnit) -> Case:
+    state, entity = case.state, unit.entity
+    assert entity is not None
+    pods = tuple(_of_pod(pod, has_terms=state.has_terms) for pod in unit.pods)
+    is_awake = not is_list(state) and state.queue.awake(entity)
+    likeness = _of_job(case), pods, unit.group and _of_group(unit.group), is_awake
     if not unit.is_logged:
         first = _first_with(case, (likeness, _as_reported(case, unit)))
-    elif (own := _as_queued(case, unit.entity)) is None:
-        return None
+    elif (own := _as_queued(case, entity)) is None:
+        return case
     else:
         first = _first_as_logged(case, unit, (likeness, own))
-    is_refused = first is not case and first.unit is not None and first.unit.standing is Standing.REFUSED
-    return first if is_refused else None
+    return first if first.unit is not None and first.unit.standing is Standing.REFUSED else case
 
 
 def _first_with(case: Case, likeness: Hashable) -> Case:
@@ -82,15 +111,28 @@ def _is_labelled(unit: SchedulingUnit) -> bool:
     return isinstance(unit.reported.system, Labelled)
 
 
-def _likeness(case: Case, unit: SchedulingUnit) -> Hashable:
-    job, state = case.job, case.state
-    assert unit.entity is not None
-    return (
-        tuple(_of_pod(pod, has_terms=state.has_terms) for pod in unit.pods),
-        unit.group and _of_group(unit.group),
-        (case.ref.kind, job.wanted, job.needed, *((part.ref.kind, part.problem) for part in job.parts)),
-        not is_list(state) and state.queue.awake(unit.entity),
-    )
+def _of_job(case: Case) -> Hashable:
+    job = case.job
+    return case.ref.kind, job.wanted, job.needed, *((part.ref.kind, part.problem) for part in job.parts)
+
+
+def _of_templates(case: Case) -> Hashable:
+    """No check of a Pod that is yet to be created reads the labels that name its job."""
+    top = case.job.parts[0]
+    assert top.declared is not None
+    assert top.manifest is not None
+    assert top.facts is not None
+
+    def anonymous(role: PodRole) -> PodRole:
+        if role.template is None:
+            return role
+        metadata = role.template.get("metadata") or {}
+        labels = {k: v for k, v in (metadata.get("labels") or {}).items() if v not in (top.ref.name, top.uid)}
+        return role._replace(marks=(), template={**role.template, "metadata": {**metadata, "labels": labels}})
+
+    reserved = READER_OF[top.declared.name].reserved(top.manifest, top.facts)
+    roles = [list(map(anonymous, each)) for each in (reserved, case.job.missing)]
+    return case.ref.namespace, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
 
 
 def _of_pod(pod: Pod, *, has_terms: bool) -> Hashable:

@@ -40,7 +40,9 @@ def results_of(case: Case, stage: Stage) -> Results:
 
 
 def _reads_own_objects(case: Case, stage: Stage) -> bool:
-    """A job that is not known to have all its Pods may have Events about those that were not created."""
+    """Whether `stage` reads the job itself, its Workload, or Events about Pods that were not created."""
+    if stage is Stage.QUEUE:
+        return not case.job.pods
     return stage is Stage.CONTROLLER or (stage is Stage.CREATION and case.job.wanted is None)
 
 

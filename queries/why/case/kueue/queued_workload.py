@@ -144,7 +144,7 @@ class QueuedWorkload:
     def condition(self, name: str) -> dict[str, Any]:
         return condition_of(self.manifest or {}, name)
 
-    @property
+    @cached_property
     def said(self) -> Quoted | None:
         """Why Kueue gives it no quota, or which admission check is not ready."""
         if not self.is_waiting:
