@@ -59,7 +59,7 @@ def overview_at(
 ) -> UnstartedJobs:
     """`unstarted_jobs` at a `moment`, or now. Raises Expired if the log does not reach it.
 
-    No further job is checked after `within_s` seconds of checking.
+    The oldest jobs are checked first, and no further job after `within_s` seconds of checking.
     """
     cluster.read_beginning()
     if moment is None:
@@ -103,19 +103,28 @@ def unstarted_jobs(
     They are grouped by the code of their headline, the largest group first. `on_started` gets each of the
     other jobs, except those that `limit` refuses. `state` must not change.
     """
-    many = ManyJobs(cluster, state, now)
-    found = []
-    for case in (many.case_of(ref) for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
-        if plainly_runs(case):
-            on_started(case)
-        elif limit is not None and not limit.allows_another():
-            continue
-        elif has_started(*(checked := many.checked(case))):
+    many, open_cases = ManyJobs(cluster, state, now), list[tuple[int, Case]]()
+    for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
+        if plainly_runs(case := many.case_of(ref)):
             on_started(case)
         else:
-            found.append(_judged(*checked, sees))
-    sizes = Counter(each.code for each in found)
-    return sorted(found, key=lambda each: (-sizes[each.code], each.code))
+            open_cases.append((place, case))
+    open_cases.sort(key=lambda each: (_created_us(each[1]), each[0]), reverse=True)
+    found = {}
+    while open_cases:  # the oldest first. A Case is dropped at once, since it keeps its analysis.
+        place, case = open_cases.pop()
+        if limit is not None and not limit.allows_another():
+            continue
+        if has_started(*(checked := many.checked(case))):
+            on_started(case)
+        else:
+            found[place] = _judged(*checked, sees)
+    sizes = Counter(each.code for each in found.values())
+    return [found[at] for at in sorted(found, key=lambda at: (-sizes[found[at].code], found[at].code, at))]
+
+
+def _created_us(case: Case) -> int:
+    return 0 if case.record is None else case.record.created_us
 
 
 def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:

@@ -70,6 +70,9 @@ class QueuedGang(NamedTuple):
     is_uncounted: bool = False
 
 
+Holders: TypeAlias = tuple[tuple[QueuedGang, int], ...]
+
+
 class Overrun(NamedTuple):
     """`asked` of `resource` is more than what `holders` leave of `limit`, which `rule` sets for `queue`."""
 
@@ -79,7 +82,15 @@ class Overrun(NamedTuple):
     limit: int
     asked: int
     used: int
-    holders: tuple[tuple[QueuedGang, int], ...]
+    holders: Holders
+
+
+Held: TypeAlias = Callable[[QueuedGang], ByResource]
+
+
+class QueueTotals(NamedTuple):
+    allocated: ByResource
+    pending: ByResource
 
 
 @dataclass(frozen=True)
@@ -148,18 +159,35 @@ class GangQueues:
         rule: str,
         limits: ByResource,
         asked: ByResource,
-        held: Callable[[QueuedGang], ByResource] | None = None,
+        held: Held | None = None,
     ) -> Iterator[Overrun]:
         """Where `asked` exceeds `limits` of `queue`. `held` is what counts of a gang, if not all it has."""
         for resource in sorted(name for name in asked if asked[name] and name in limits):
-            holders = tuple(
-                (gang, amount)
-                for gang in self.below(queue.name)
-                if (amount := (held(gang) if held else gang.allocated).get(resource, 0))
-            )
-            used = max(sum(amount for _, amount in holders), 0 if held else queue.reported.get(resource, 0))
+            holders, in_all = self._holders_of(queue.name, resource, held)
+            used = max(in_all, 0 if held else queue.reported.get(resource, 0))
             if used + asked[resource] > limits[resource]:
                 yield Overrun(queue.name, rule, resource, limits[resource], asked[resource], used, holders)
+
+    def _holders_of(self, name: str, resource: str, held: Held | None) -> tuple[Holders, int]:
+        """Each gang of a backlog asks for these, and for their sum."""
+        if (key := (name, resource, held)) not in self._holders:
+            amounts = ((gang, held(gang) if held else gang.allocated) for gang in self.below(name))
+            holders = tuple((gang, each[resource]) for gang, each in amounts if each.get(resource))
+            self._holders[key] = holders, sum(amount for _, amount in holders)
+        return self._holders[key]
+
+    @cached_property
+    def _holders(self) -> dict[tuple[str, str, Held | None], tuple[Holders, int]]:
+        return {}
+
+    @cached_property
+    def totals(self) -> dict[str, QueueTotals]:
+        """Of the own gangs of each queue that has some."""
+        return {
+            name: QueueTotals(summed(each.allocated for each in own), summed(each.pending for each in own))
+            for name in sorted(self.queues)
+            if (own := self.own(name))
+        }
 
 
 def with_requests_of(gang: QueuedGang, others: Sequence[QueuedGang]) -> QueuedGang:

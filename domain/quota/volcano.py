@@ -5,7 +5,7 @@ cluster. `proportion` also keeps it within its share by `weight`. `capacity` has
 ancestors, too. Which plugin runs is not in the objects.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -101,7 +101,8 @@ def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
 
 def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
     """Where the plugin `overcommit` would let `gang` in, but for gangs that are in and not on nodes yet."""
-    gangs = sorted(tree.gangs.values(), key=lambda each: (each.since, each.job, each.uid))
+    inside = (each for each in tree.gangs.values() if each.allocated or each.phase != PENDING)
+    gangs = sorted(inside, key=lambda each: (each.since, each.job, each.uid))
     for resource, asked in sorted(gang.minimum.items()) if gang.phase == PENDING else ():
         limit = (tree.cluster or {}).get(resource, 0) * _OVERCOMMIT_PERCENT // 100
         on_nodes = sum(each.allocated.get(resource, 0) for each in gangs)
@@ -117,11 +118,12 @@ def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]
 
 def borrowers(tree: GangQueues, gang: QueuedGang, resource: str) -> Iterator[tuple[str, int, int]]:
     """The queues above their share of `resource`, with use and share, if that of `gang` would stay in its."""
-    asking = gang._replace(pending=gang.minimum)
-    given = shares(replace(tree, gangs={**tree.gangs, gang.uid: asking}), resource)
+    given = shares(tree, resource, {gang.queue: gang.minimum[resource] - gang.pending.get(resource, 0)})
     if uses_capacity(tree):
         given = {name: each.quota[resource] for name, each in tree.queues.items() if resource in each.quota}
-    used = {name: sum(each.allocated.get(resource, 0) for each in tree.own(name)) for name in given}
+    used = {
+        name: tree.totals[name].allocated.get(resource, 0) if name in tree.totals else 0 for name in given
+    }
     if used.get(gang.queue, 0) + gang.minimum[resource] <= given.get(gang.queue, 0):
         yield from ((name, used[name], given[name]) for name in sorted(given) if used[name] > given[name])
 
@@ -132,18 +134,20 @@ def ceiling(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
     return {**left, **{name: min(most, left.get(name, most)) for name, most in queue.limit.items()}}
 
 
-def shares(tree: GangQueues, resource: str) -> dict[str, int]:
+def shares(tree: GangQueues, resource: str, more: Mapping[str, int] | None = None) -> dict[str, int]:
     """What `proportion` gives each queue with gangs; nothing if it is not known how much the nodes have.
 
-    In rounds, what remains is divided by weight among the queues that can use more.
+    In rounds, what remains is divided by weight among the queues that can use more. `more` is what
+    queues ask for beyond their Pods.
     """
     if tree.cluster is None or resource not in tree.cluster:
         return {}
-    queues = [each for _, each in sorted(tree.queues.items()) if tree.own(each.name)]
+    queues = [tree.queues[name] for name in tree.totals]
     most = {}
     for queue in queues:
-        gangs = tree.own(queue.name)
-        wanted = sum(each.allocated.get(resource, 0) + each.pending.get(resource, 0) for each in gangs)
+        wanted = sum(each.get(resource, 0) for each in tree.totals[queue.name]) + (more or {}).get(
+            queue.name, 0
+        )
         most[queue.name] = min(wanted, ceiling(tree, queue).get(resource, wanted))
     given = dict.fromkeys(most, 0)  # in thousandths, so that rounding loses no whole unit
     while queues and (remaining := tree.cluster[resource] * 1000 - sum(given.values())) > 0:
