@@ -31,8 +31,6 @@ pytestmark = needs_assets
 SETTINGS = {"policy": "gpu", "stuckAfter": "1s", "holdForLostMember": "1h"}
 """Reserved capacity outlasts a test, so a node that another job gets was not reserved."""
 QUICK_HOLDS = SETTINGS | {"holdAfter": "1s", "holdFactor": 0}
-PATIENT = SETTINGS | {"stuckAfter": "1h"}
-"""The removal of a Pod sets its grace period to 0. After a second it would look stuck, which ends a pause."""
 TEAMS = ("red", "green", "blue")
 UNREACHABLE = "node.kubernetes.io/unreachable"
 LOST_GPU = {
@@ -482,7 +480,7 @@ def test_a_pod_that_fits_nowhere_is_not_told_of_the_hold_in_another_pool(world: 
 # An eviction must pay.
 
 
-@pytest.mark.parametrize("world", [[PATIENT, "--preempt-others"]], ids=["others"], indirect=True)
+@pytest.mark.parametrize("world", [[SETTINGS, "--preempt-others"]], ids=["others"], indirect=True)
 def test_preemption_pauses_when_kube_scheduler_refills_the_freed_nodes(world: World) -> None:
     world.nodes(2)
     world.create(*(pod(f"filler-{number}", gpu=1, labels={"job-name": "filler"}) for number in range(6)))
