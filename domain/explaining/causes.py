@@ -229,7 +229,7 @@ def _misfit(
     if last.created == 1:
         return found
     first, *more = found.clauses
-    return found._replace(reasons=((f"{_had(last, names(shape.pods)[0])}: ", *first), *more), on_nodes=())
+    return found._replace(reasons=((*_had(last, names(shape.pods)[0]), ": ", *first), *more), on_nodes=())
 
 
 def _nodes_needed(state: State, last: GroupFinding, shape: ShapeFinding, now: int) -> WhyNoneFits | None:
@@ -288,21 +288,24 @@ def cause_of_failed_filter(state: State, shape: ShapeFinding, now: int) -> RootC
     return replace(cause, path=tuple(each.subject for each in reversed(groups)))
 
 
-def _had(last: GroupFinding, pod: str) -> str:
-    """How many Pods of a group fit before `pod`, which does not fit on any node."""
+def _had(last: GroupFinding, pod: str) -> Phrase:
+    """How many Pods of a group fit before `pod`, which does not fit on any node.
+
+    The name is a part of its own, so that an equal gang can put the name of its Pod there.
+    """
     if last.text == NEEDED_MEMBER:
-        return f"{pod} belongs to the minimum, since no other member can replace it, and does not fit"
+        return pod, " belongs to the minimum, since no other member can replace it, and does not fit"
     if not last.scheduled:
-        return f"{f'it needs {last.minimum} Pods, ' if last.minimum > 1 else ''}{pod} does not fit"
+        return f"it needs {last.minimum} Pods, " if last.minimum > 1 else "", pod, " does not fit"
     verb = number_of(last.scheduled, "fits", "fit")
     if last.scheduled >= last.minimum == 1 and last.policy == "gang":
-        return f"{last.scheduled} of its {so_many(last.created, 'Pod')} {verb}, {pod} does not"
+        return f"{last.scheduled} of its {so_many(last.created, 'Pod')} {verb}, ", pod, " does not"
     if last.scheduled >= last.minimum:
-        return f"it has the {so_many(last.minimum, 'Pod')} it needs, {pod} does not fit"
-    return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, {pod} does not"
+        return f"it has the {so_many(last.minimum, 'Pod')} it needs, ", pod, " does not fit"
+    return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, ", pod, " does not"
 
 
-def _untried(state: State, last: GroupFinding) -> tuple[str, ...]:
+def _untried(state: State, last: GroupFinding) -> tuple[str | Phrase, ...]:
     """Why a group was refused although all its Pods that were tried fit."""
     if last.topology_key is not None and last.domain is None and last.refused_with is None:
         is_empty = any(last.topology_key in state.nodes.facts(name).labels for name in state.nodes.names())

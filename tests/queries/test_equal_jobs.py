@@ -61,7 +61,7 @@ def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):
     monkeypatch.setattr(State, "fork", lambda state: calls.append("copy") or copy(state))
     monkeypatch.setattr(NoRoom, "run", lambda check, case: calls.append("check") or run(check, case))
     unstarted_jobs(cluster, cluster.state, cluster.state.at, None)
-    assert (calls.count("copy"), calls.count("check")) == (1, 2 + 3)  # the findings of `wide` name its Pod
+    assert (calls.count("copy"), calls.count("check")) == (1, 3)
 
 
 def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):

@@ -12,6 +12,7 @@ from msgspec.structs import astuple, replace
 
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
+from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.state.conditions import was_refused
@@ -33,6 +34,11 @@ _MOST_KEPT: Final = 500
 def first_equal(case: Case) -> Case:
     """The first Case of an equal job; else `case` itself."""
     return case.once(_earlier_equal) or case
+
+
+def pods_in_turn(case: Case) -> list[Pod]:
+    """The waiting Pods in the order of an attempt. Those of equal jobs match by their place in it."""
+    return [] if case.unit is None or case.unit.entity is None else members_of(case.state, case.unit.entity)
 
 
 def may_have_equals(case: Case) -> bool:
@@ -82,7 +88,7 @@ def _earlier_equal(case: Case) -> Case | None:
 def _first_refused(case: Case, unit: SchedulingUnit) -> Case:
     state, entity = case.state, unit.entity
     assert entity is not None
-    pods = tuple(_of_pod(pod, has_terms=state.has_terms) for pod in unit.pods)
+    pods = tuple(_of_pod(pod, has_terms=state.has_terms) for pod in case.once(pods_in_turn))
     is_awake = not is_list(state) and state.queue.awake(entity)
     likeness = _of_job(case), pods, unit.group and _of_group(unit.group), is_awake
     if not unit.is_logged:
@@ -186,7 +192,7 @@ def _first_as_logged(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Ca
 
 
 def _without_names(found: GroupAttempted) -> bytes:
-    groups = [replace(each, group="") for each in found.groups]
+    groups = [(replace(each, group="", fitted=(), untried=()), len(each.fitted)) for each in found.groups]
     shapes = [(replace(each, pods=()), len(each.pods)) for each in found.shapes]
     rest = found.outcome, found.fault, found.lean, found.preemption, found.victims, len(found.skipped)
     return msgspec.msgpack.encode((groups, shapes, rest))

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Audience, joined
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.equal_jobs import first_equal, may_have_equals
+from ganger.queries.why.case.equal_jobs import first_equal, may_have_equals, pods_in_turn
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.registry import checks_of
 
@@ -35,7 +35,7 @@ def results_of(case: Case, stage: Stage) -> Results:
         if found is None:
             results |= _run(case, [check])
         else:
-            results[check] = found and [_with_own_quote(case, each) for each in found]
+            results[check] = found and [_as_own(case, first, each) for each in found]
     return results
 
 
@@ -68,15 +68,22 @@ def _for_equals(case: Case, stage: Stage, results: Results) -> _ForEquals:
     return kept
 
 
-def _with_own_quote(case: Case, finding: Finding) -> Finding:
-    return replace(finding, said=case.unit.reported.said) if finding.said and case.unit else finding
+def _as_own(case: Case, first: Case, finding: Finding) -> Finding:
+    """A `finding` of the equal job `first`, with the Pod names of `case`, and with what was said of it."""
+    pairs = zip(first.once(pods_in_turn), case.once(pods_in_turn), strict=True)
+    names: dict[object, str] = {theirs.name: own.name for theirs, own in pairs}
+    clauses = tuple(tuple(names.get(part, part) for part in each) for each in finding.clauses)
+    said = finding.said and case.unit and case.unit.reported.said
+    return replace(finding, clauses=clauses, said=said)
 
 
 def _is_general(case: Case, finding: Finding) -> bool:
-    """Whether it names no object of the job, and quotes at most the refusal."""
+    """Whether `_as_own` leaves no name of the job in it, and it quotes at most the refusal."""
     job, unit = case.job, case.unit
     if unit is None or finding.said not in (None, unit.reported.said):
         return False
-    phrases = (finding.summary, *finding.clauses, joined((each,) for each in finding.objects))
+    pods = {pod.name for pod in job.pods}
+    clauses = (tuple(part for part in each if part not in pods) for each in finding.clauses)
+    phrases = (finding.summary, *clauses, joined((each,) for each in finding.objects))
     words = set(re.findall(r"[\w-]+(?:\.[\w-]+)*", " ".join(map(Audience().text, phrases))))
-    return words.isdisjoint((case.ref.name, *(each.name for each in (*job.pods, *job.groups))))
+    return words.isdisjoint((case.ref.name, *pods, *(each.name for each in job.groups)))
