@@ -45,7 +45,7 @@ class TimeLimits:
             if (before and _limit_of_job(before.body)) != (after and _limit_of_job(after.body)):
                 self.revision = object()
         elif kind == _WORKLOADS:
-            limit = after and _limit_of_workload(after.body)
+            limit = None if after is None else _limit_of_workload(after.body)
             if limit != self._workloads.pop(key, None):
                 self.revision, self._by_subject = object(), None
             if limit is not None:

@@ -2,7 +2,7 @@
 
 from itertools import count
 
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND
@@ -45,16 +45,21 @@ def own_values(entity):
     return entity.changed, entity.last_attempt, entity.errors, entity.gate
 
 
-def with_a_hold(waiting):
-    """A gang holds one of two busy nodes. The other jobs come after it, and do not fit either."""
-    cluster = GpuCluster(*nodes(1, prefix="a", pool="a"), *nodes(1, prefix="b", pool="b"), **HOLDS)
+def before_a_hold():
+    """Two nodes are busy. In five seconds, a gang will hold the first one."""
+    pools = *nodes(1, prefix="a", pool="a"), *nodes(1, prefix="b", pool="b")
+    cluster = GpuCluster(*pools, holdAfter="5s", holdFactor=0)
     cluster.submit(job("on-a", 6, nodeSelector={"pool": "a"}), job("on-b", 6, nodeSelector={"pool": "b"}))
-    cluster.submit(job("big", 8, nodeSelector={"pool": "a"})).run(6)
+    return cluster.submit(job("big", 8, nodeSelector={"pool": "a"}))
+
+
+def with_a_hold(waiting):
+    """So many jobs come after the holder, and do not fit either."""
+    cluster = before_a_hold().run(6)
     assert cluster.held()
     return cluster.submit(*(job(f"small-{number}", 4) for number in range(waiting)))
 
 
-HOLDS = {"holdAfter": "5s", "holdFactor": 0}
 JOBS = st.fixed_dictionaries(
     {"gpus": st.sampled_from([1, 4, 8]), "pods": st.integers(1, 2)},
     optional={
@@ -95,9 +100,13 @@ def take(cluster, what, value, name):
 
 @settings(suppress_health_check=list(HealthCheck))
 @given(st.lists(st.tuples(STEPS, st.booleans()), min_size=3, max_size=12))
+@example([(("wait", 6), True), (("relabel", "b"), True)])
 def test_the_reported_statuses_equal_a_full_scan(steps):
-    cluster, numbers = with_a_hold(3), count()
+    cluster, numbers = before_a_hold(), count()
+    for pool, more in (("a", {}), ("a", HIGH), ("b", {})):  # they never fit, and differ in one respect each
+        cluster.submit(job(f"job-{next(numbers)}", 8, 2, nodeSelector={"pool": pool}, **more))
     follower = Follower(cluster)
+    follower.settle()
     for (what, value), settles in steps:
         take(cluster, what, value, f"job-{next(numbers)}")
         follower.turn()
