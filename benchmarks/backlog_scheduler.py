@@ -1,8 +1,8 @@
 """`ganger schedule` with a backlog, and how soon it binds a new Pod.
 
 The backlog is a sweep of Jobs with one GPU each, on a stand-in for the API server. The nodes are full. An
-old Pod that needs a whole node holds one, and a GPU of that node is idle. The first pass lasts from the first
-attempt until each Job has had one. Once all Pods have their condition, Jobs end on the other nodes. For each,
+old Pod that needs a whole node holds one, and a GPU of that node is idle. The first pass lasts until each Job
+has had an attempt. Once all Pods have their condition, Jobs end on the other nodes. For each,
 one Job starts and one is submitted. Meanwhile the scheduler still writes the Events of its first pass.
 
 New Pods are created one by one on a real API server. The time runs until a watch shows the binding.
@@ -39,7 +39,7 @@ from benchmarks.workbench import cpu_s
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.events import GroupAttempted, NodesHeld
+from ganger.domain.log.events import GroupAttempted, NodesHeld, SchedulerConfigured
 from ganger.domain.log.upcasters import CURRENT
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
@@ -137,12 +137,19 @@ def polls(ganger: subprocess.Popen[bytes], what: str) -> Iterator[None]:
 
 
 def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) -> tuple[float, float]:
-    """The seconds of cpu and of the clock, from the first attempt in `log` until `entities` have had one."""
+    """The seconds of cpu and of the clock until `entities` have had an attempt in `log`.
+
+    They count from its configuration, which a scheduler commits once it has read the cluster.
+    """
+    position = 0
+    for _ in polls(ganger, "read the cluster"):
+        head = log.head().position
+        if any(log.of_type(SchedulerConfigured.__name__, after=position, until=head)):
+            break
+        position = head
     tried: set[str] = set()
-    position, cpu, clock = 0, 0.0, 0.0
+    cpu, clock = cpu_s(ganger.pid), time.perf_counter()
     for _ in polls(ganger, "tried all Jobs"):
-        if not tried:
-            cpu, clock = cpu_s(ganger.pid), time.perf_counter()
         for each in log.of_type(GroupAttempted.__name__, after=position):
             attempt, position = CURRENT.event(each.type, each.line).payload, each.position
             assert isinstance(attempt, GroupAttempted)

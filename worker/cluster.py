@@ -731,8 +731,11 @@ def first_state(log: EventLog) -> State:
 
 
 def snapshot_every(state: State) -> int:
-    """The number of events between two snapshots of a cluster of this size."""
-    size = len(state.pods) + len(state.node_records)
+    """The number of events between two snapshots of a cluster of this size.
+
+    What waits in the queue counts twice more, since it takes that much longer to encode.
+    """
+    size = len(state.pods) + len(state.node_records) + 2 * len(state.queue.entities)
     return SNAPSHOT_EVERY * min(1 + size // SMALL, MOST_SMALL_ONES)
 
 

@@ -402,14 +402,23 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
     for name, value in (("SNAPSHOT_EVERY", 2), ("SMALL", small), ("MOST_SMALL_ONES", 5)):
         monkeypatch.setattr(cluster_module, name, value)
     cluster = Cluster.open(shared_store, stream, clock=clock)
-    cluster.apply([pod(f"old-{index}") for index in range(10)])
+    cluster.apply([pod(f"old-{index}", schedulerName="other") for index in range(10)])
     before = Snapshots(shared_store, stream, format=FORMAT).positions()
     for index in range(4):
-        cluster.apply([pod(f"p{index}")])
+        cluster.apply([pod(f"p{index}", schedulerName="other")])
     after = Snapshots(shared_store, stream, format=FORMAT).positions()
     assert before == [10]
     expected = [position for position in range(11, 15) if position % apart == 0]
     assert sorted(set(after) - set(before)) == expected
+
+
+def test_a_backlog_moves_snapshots_apart(
+    sqlite_store: Store, clock: VirtualClock, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cluster_module, "SMALL", 10)
+    cluster = Cluster.open(sqlite_store, "backlog", clock=clock)
+    cluster.apply([pod(f"waiting-{index}") for index in range(4)])
+    assert cluster_module.snapshot_every(cluster.state) == 2 * cluster_module.SNAPSHOT_EVERY
 
 
 def test_a_log_with_a_wrong_byte_is_not_opened_where_it_is_verified(
