@@ -3,12 +3,14 @@
 import json
 import os
 import sqlite3
+import time
 from collections.abc import Sequence
 from itertools import chain
 from pathlib import Path
 from typing import Any
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
+from sqlalchemy.exc import OperationalError
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
@@ -27,6 +29,7 @@ WAL_LIMIT = 64 << 20
 
 BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
+_RETRY_S = 0.01
 
 _ROWS_A_STATEMENT = 32
 """One statement for so many rows takes half the time of one for each, and yields to other threads once."""
@@ -175,7 +178,17 @@ def prepare_file(engine: Engine) -> None:
     """Set what an SQLite file cannot change later; for a file that has no tables yet."""
     with engine.execution_options(**{_BEGIN: ""}).connect() as connection:
         connection.exec_driver_sql(f"PRAGMA page_size = {PAGE_SIZE}")
-        connection.exec_driver_sql("PRAGMA journal_mode = WAL")
+        waits_ms = connection.exec_driver_sql("PRAGMA busy_timeout").scalar_one()
+        until = time.monotonic() + waits_ms / 1000
+        while True:  # SQLite does not wait for another writer here, as it does in other statements
+            try:
+                connection.exec_driver_sql("PRAGMA journal_mode = WAL")
+                return
+            except OperationalError as error:
+                is_busy = getattr(error.orig, "sqlite_errorcode", 0) & 0xFF == sqlite3.SQLITE_BUSY
+                if not is_busy or time.monotonic() >= until:
+                    raise
+            time.sleep(_RETRY_S)
 
 
 def is_protected(path: Path) -> bool:

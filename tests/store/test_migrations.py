@@ -1,7 +1,10 @@
 """The migrations make the tables of `store.tables`, can be undone, and bear being run by two processes."""
 
+import sqlite3
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -13,6 +16,7 @@ from alembic.script import ScriptDirectory
 from sqlalchemy import create_engine, inspect
 
 from ganger.store.engine import Store, open_store, upgrade_store
+from ganger.store.errors import StoreLocked
 from ganger.store.location import parse_location
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.store.schema_revision import REVISION
@@ -79,6 +83,17 @@ def test_the_command_of_developers(
     open_store(str(path), create=False).close()
     main([*alembic, "upgrade", "head", "--sql"])
     assert "CREATE TABLE events" in capsys.readouterr().out
+
+
+def test_a_new_file_is_opened_once_another_writer_has_left_it(tmp_path: Path, monkeypatch) -> None:
+    path = str(tmp_path / "new.db")
+    with closing(sqlite3.connect(path, isolation_level=None)) as other:
+        other.execute("BEGIN IMMEDIATE")
+        with pytest.raises(StoreLocked):
+            open_store(f"sqlite:///{path}?timeout=0", create=True)
+        monkeypatch.setattr(time, "sleep", lambda _: other.rollback())
+        with closing(open_store(path, create=True)) as store:
+            assert EventLog(store, "default").head().position == 0
 
 
 def test_many_open_a_new_file_at_once(tmp_path: Path) -> None:
