@@ -47,8 +47,8 @@ class _FollowedCluster:
 class JobMetrics:
     """The metrics of `clusters`, and of those that are watched later. Others keep their States up to date.
 
-    A scrape waits at most `patience_s` seconds for a check. The next check waits `pause` times the cpu of the
-    last one, so checks get at most a tenth of a core.
+    A scrape waits at most `patience_s` seconds for a check. During a check and after it, its thread rests for
+    `pause` times its cpu, so checks get at most a tenth of a core.
     """
 
     def __init__(self, clusters: Sequence[Cluster] = ()) -> None:
@@ -78,7 +78,7 @@ class JobMetrics:
         return generate_latest(GpuMetrics(list(self._usages), is_named)) + by_cause
 
     def _check_all(self) -> None:
-        began = time.thread_time()
+        began_s, began_cpu_s = time.monotonic(), time.thread_time()
         try:
             for usage in list(self._usages):
                 self._check(usage.cluster)
@@ -86,7 +86,7 @@ class JobMetrics:
             if self._followed:
                 _collect_garbage()
         finally:
-            self._not_before = time.monotonic() + self.pause * (time.thread_time() - began)
+            self._not_before = began_s + (1 + self.pause) * (time.thread_time() - began_cpu_s)
             self._is_idle.set()
 
     def _check(self, cluster: Cluster) -> None:
