@@ -11,12 +11,13 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.gpus.cards import as_number, rounded_up
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, plural, so_many
 from ganger.domain.state.state import State
 from ganger.live.advising.missing_rights import is_forbidden
 from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
+from ganger.live.jobs.ownership import namespaces_in
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.objects import is_kind_read
 from ganger.live.reading.other_kinds import job_kinds_in
@@ -155,6 +156,8 @@ def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> It
     if recorded is not None and namespace not in recorded:
         unknown = "could not be read" if is_forbidden(state, POD) else "are not recorded"
         yield f"the jobs of namespaces that {unknown} are not listed"
+    elif namespace is not None and _is_unknown(state, namespace):
+        yield f'there is no namespace "{namespace}" among those that were read'
     read = _kinds_read(state, namespace, recorded)
     if state.observed is not None and not read:
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"
@@ -165,6 +168,13 @@ def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> It
         and not any(is_kind_read(state, reader.declared, place) for place in recorded or [namespace or ""])
     ]:
         yield f"{', '.join(refused)} could not be read, so one that has no Pods is not listed"
+
+
+def _is_unknown(state: State, namespace: str) -> bool:
+    """Whether Namespaces of a real cluster were read, and neither they nor any job show this one."""
+    known = state.other_objects.get(NAMESPACE.name, {})
+    is_absent = bool(known) and namespace not in known and namespace not in namespaces_in(state)
+    return state.observed is not None and is_absent
 
 
 def _not_looked_at(state: State, namespace: str | None, recorded: set[str] | None) -> str:

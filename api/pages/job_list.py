@@ -2,10 +2,10 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Final, Literal, NamedTuple
+from typing import Annotated, Final, Literal, NamedTuple
 
 from fastapi import Request
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, StringConstraints
 
 from ganger.api.auth.access import access_of
 from ganger.api.auth.rights import Right
@@ -42,7 +42,7 @@ class JobsQuery(BaseModel):
     """The parameters of the first page, which leaves out the first `after` jobs."""
 
     at: At = None
-    namespace: str = ""
+    namespace: Annotated[str, StringConstraints(strip_whitespace=True)] = ""
     cause: str = ""
     sort: str = "age"
     check: Literal["", "all"] = ""

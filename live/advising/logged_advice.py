@@ -1,6 +1,8 @@
 """Reads advice from a log."""
 
 from collections.abc import Iterator
+from heapq import merge
+from itertools import islice
 
 from ganger.domain.log.events import ALL_ADVICE, Advised
 from ganger.domain.log.upcasters import CURRENT
@@ -27,7 +29,9 @@ def last_advice(cluster: Cluster, entity: str, *, after: int = 0, until: int | N
 def newest_decisions(
     cluster: Cluster, *, after: int = 0, until: int | None, limit: int | None = None
 ) -> Iterator[StoredEvent]:
-    """What ganger decided, newest first: advice if another scheduler runs the cluster, else attempts."""
-    if cluster.is_observed:
-        return cluster.log.history(ALL_ADVICE, after=after, until=until, limit=limit, newest_first=True)
-    return cluster.log.of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
+    """What ganger decided, newest first: its attempts, and its advice where another scheduler decides."""
+    attempts = cluster.log.of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
+    if not cluster.is_observed:
+        return attempts
+    advice = cluster.log.history(ALL_ADVICE, after=after, until=until, limit=limit, newest_first=True)
+    return islice(merge(attempts, advice, key=lambda each: -each.position), limit)

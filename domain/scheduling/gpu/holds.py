@@ -25,6 +25,7 @@ import enum
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property, partial, reduce
+from itertools import compress
 from math import ceil
 from operator import or_
 from typing import NamedTuple
@@ -170,7 +171,9 @@ def why_no_hold(state: State, entity: Entity, now: int, like: Entity | None = No
         return None
     if found.expected_end_us is None:
         return found
-    return found._replace(until_us=review.next_chance(entity, found.expected_end_us))
+    return found._replace(
+        until_us=review.next_chance(entity, found.expected_end_us, on_nodes_of=like or entity)
+    )
 
 
 def fits_when_others_end(state: State, entity: Entity) -> bool:
@@ -201,6 +204,7 @@ class _Review:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
         self._contenders = Contenders(state, now)
+        self._deadlines: dict[str | None, list[int]] = {}
         self._outcomes: dict[str, HoldChoice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
         """The gangs that should hold nodes, each with the nodes that it competes for."""
@@ -379,15 +383,20 @@ class _Review:
     def _first_of(self, times: Iterable[int | None]) -> int | None:
         return min((at for at in times if at is not None and self.now < at <= LATEST), default=None)
 
-    def next_chance(self, entity: Entity, end: int) -> int | None:
+    def next_chance(self, entity: Entity, end: int, on_nodes_of: Entity | None = None) -> int | None:
         """The earliest time at which a hold that is now expected to take until `end` could be in time.
 
         The expected wait grows as the blocking Pods age. Unless `holdFactor` is below 1, the credit can catch
-        up only when a deadline stops that growth.
+        up only when a deadline stops that growth. A timer may come early, so it
+        takes the deadlines of all nodes.
         """
-        factor, since = self._policy.hold_factor, entity.timestamp
-        index = bisect_left(self._deadlines, end)
-        deadline = self._deadlines[index] if index < len(self._deadlines) else None
+        factor, since, deadlines = (
+            self._policy.hold_factor,
+            entity.timestamp,
+            self._deadlines_for(on_nodes_of),
+        )
+        index = bisect_left(deadlines, end)
+        deadline = deadlines[index] if index < len(deadlines) else None
         # Solve factor * (deadline - t) = t - since for the time t.
         times = [] if deadline is None else [(factor * deadline + since) / (factor + 1)]
         # Without a deadline, the expected end at t is end + 2 * (t - now). Solve for t in the same way.
@@ -395,12 +404,16 @@ class _Review:
             times.append((since - factor * (2 * self.now - end)) / (1 - factor))
         return ceil(min(times)) if times else None
 
-    @cached_property
-    def _deadlines(self) -> list[int]:
-        """Those of all running Pods, in ascending order."""
-        forecast = Forecast(self._state, self.now)
-        endings = (each for node in self._state.node_records for each in forecast.of_node(node).endings)
-        return sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
+    def _deadlines_for(self, entity: Entity | None) -> list[int]:
+        """Those of the running Pods on the nodes that `entity` could hold, or on all, in ascending order."""
+        if (name := None if entity is None else entity.name) not in self._deadlines:
+            state, forecast = self._state, Forecast(self._state, self.now)
+            nodes: Iterable[str] = state.node_records
+            if entity is not None:
+                nodes = compress(state.nodes.arranged().names, self._candidate(entity).eligible)
+            endings = (each for node in nodes for each in forecast.of_node(node).endings)
+            self._deadlines[name] = sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
+        return self._deadlines[name]
 
 
 def _runs_out(ending: Ending, since: int, millionths: int) -> int:

@@ -285,3 +285,10 @@ def test_a_day_of_kueue_opens_with_its_longest_waits(api: Api, monkeypatch: pyte
     )
     monkeypatch.setattr(story, "RIVALS", len(rivals) - 1)
     assert _on_all_pages(api, links[0], pattern)[: len(rivals)] == rivals
+
+
+def test_a_misspelt_namespace_is_not_called_free_of_waiting_jobs(either: Api) -> None:
+    text = _html(either, "/ui?namespace=n4")
+    assert 'there is no namespace "n4" among those that were read' in unescape(text)
+    assert "No job in namespace n4 is known to wait." in text
+    assert f"{COPIES + 1} jobs</b> in namespace n04" in _html(either, "/ui?namespace=n04+")

@@ -216,3 +216,11 @@ def test_a_gang_holds_the_gpus_of_a_dra_driver(sizes):
     cluster.submit(claiming(*job("a", 0), 2), [gang], *map(claiming, members, sizes)).run(60)
     cluster.submit(claiming(*job("small", 0), 2))
     assert (cluster.held(), cluster.node_of("small")) == ({"big": ("n0", "n1")}, None)
+
+
+def test_a_deadline_on_a_node_that_a_gang_cannot_use_promises_no_hold():
+    pools = node("a100", gpu=8, labels={"pool": "a100"}), node("h100", gpu=8)
+    cluster = GpuCluster(*pools, holdAfter="1m")
+    cluster.submit(job("endless", 8, node="a100"), job("short", 8, node="h100", activeDeadlineSeconds=1000))
+    cluster.submit(job("big", 4, 2, nodeSelector={"pool": "a100"})).run(100)
+    assert why_not(cluster, "big")[:2] == (NoHoldReason.TOO_LONG, None)

@@ -1,0 +1,15 @@
+"""The list of ganger's decisions."""
+
+from ganger.live.advising.logged_advice import newest_decisions
+from ganger.store.log import ATTEMPT, EventLog
+from support.running.binding_world import BindingWorld
+
+
+def test_the_decisions_of_a_scheduler_are_its_attempts(store):
+    world = BindingWorld(EventLog(store, "default"), {"n": 1})
+    for name in "abc":
+        world.add_pod(name)
+        world.settle()
+    every = list(world.log.of_type(ATTEMPT, newest_first=True))
+    assert len(every) == 3
+    assert list(newest_decisions(world.cluster, until=None, limit=2)) == every[:2]
