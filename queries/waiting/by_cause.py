@@ -119,7 +119,8 @@ class JobsByCause:
         if changes.everything:
             places.update(namespaces_in(state))
         # 1. Find the jobs, and those of them that need a check.
-        many, checked, outdated = ManyJobs(self._cluster, state, now), dict(self._checked), deque[Case]()
+        many = ManyJobs(self._cluster, state, now, for_headlines=True)
+        checked, outdated = dict(self._checked), deque[Case]()
         for place in sorted(places):
             earlier = checked.get(place, {})
             jobs = checked[place] = {}

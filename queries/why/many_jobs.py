@@ -14,11 +14,11 @@ from ganger.worker.cluster import Cluster
 
 
 class ManyJobs:
-    """`state` must not change."""
+    """`state` must not change. `for_headlines` is as for a SharedCopy."""
 
-    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
+    def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
         self._cluster, self._state, self._now = cluster, state, now
-        self._shared = SharedCopy(cluster, state, now)
+        self._shared = SharedCopy(cluster, state, now, for_headlines=for_headlines)
 
     def case_of(self, ref: Ref) -> Case:
         return Case(self._cluster, self._state, self._now, ref, shared=self._shared)

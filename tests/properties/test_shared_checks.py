@@ -38,11 +38,13 @@ def assert_shared_as_alone(cluster, now):
     """Returns how many jobs took the findings of an equal job."""
     state = cluster.state.fork(share_pods=False)
     together, followers = ManyJobs(cluster, state, now), 0
+    brief = ManyJobs(cluster, state, now, for_headlines=True)
     for ref in all_jobs(cluster, state, None):
         alone = ManyJobs(cluster, state, now)
         case, shared = together.checked(together.case_of(ref))
         single, own = alone.checked(alone.case_of(ref))
         assert (without_remedies(shared), demand_of(case)) == (without_remedies(own), demand_of(single)), ref
+        assert without_remedies(brief.checked(brief.case_of(ref))[1][:1]) == without_remedies(own[:1]), ref
         followers += first_equal(case) is not case
     return followers
 

@@ -38,7 +38,9 @@ def first_equal(case: Case) -> Case:
 
 def pods_in_turn(case: Case) -> list[Pod]:
     """The waiting Pods in the order of an attempt. Those of equal jobs match by their place in it."""
-    return [] if case.unit is None or case.unit.entity is None else members_of(case.state, case.unit.entity)
+    if (unit := case.unit) is None or unit.entity is None:
+        return []
+    return members_of(case.state, unit.entity) if unit.pods[1:] else list(unit.pods)
 
 
 def may_have_equals(case: Case) -> bool:

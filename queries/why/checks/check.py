@@ -24,6 +24,9 @@ class Check(ABC):
     tells_equal_jobs_apart: ClassVar[bool] = False
     """Whether it reads more of a job than equal jobs have in common, such as its age. Else they share it."""
 
+    only_waits: ClassVar[bool] = False
+    """Whether all its findings have the status WAITS. Beside one that BLOCKS, none is then the headline."""
+
     def applies(self, case: Case) -> bool:
         """Whether the check runs for this job. If not, the answer does not report its kinds as unread."""
         return True

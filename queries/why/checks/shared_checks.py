@@ -6,7 +6,7 @@ from typing import TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Stage
+from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, joined
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.equal_jobs import first_equal, may_have_equals, pods_in_turn
@@ -17,7 +17,7 @@ Results: TypeAlias = dict[Check, Sequence[Finding]]
 """The checks that apply to a job, in their order, with their findings. No last resort has run yet."""
 
 _ForEquals: TypeAlias = dict[Check, Sequence[Finding] | None]
-"""The checks that may apply to an equal job, with its findings; None for a check that it needs itself."""
+"""The checks that may matter for an equal job, with its findings; None for a check that it needs itself."""
 
 
 def results_of(case: Case, stage: Stage) -> Results:
@@ -60,12 +60,18 @@ def _for_equals(case: Case, stage: Stage, results: Results) -> _ForEquals:
     """Remedies are left out: they edit the objects of the first job, and no list of jobs shows them."""
     kept: _ForEquals = {}
     for check in checks_of(stage):
+        if check.only_waits and case.shared and case.shared.for_headlines and _blocks_all(kept):
+            continue
         found = results.get(check, ())
         if check.tells_equal_jobs_apart or not all(_is_general(case, each) for each in found):
             kept[check] = None
-        elif check in results:
+        elif found or (check in results and (check.reads or check.is_last_resort)):
             kept[check] = [replace(each, remedies=()) for each in found]
     return kept
+
+
+def _blocks_all(kept: _ForEquals) -> bool:
+    return any(each.status is Effect.BLOCKS for found in kept.values() for each in found or ())
 
 
 def _as_own(case: Case, first: Case, finding: Finding) -> Finding:

@@ -74,10 +74,11 @@ class SharedCopy:
     """One copy of `state` on which the refusals of many entities are assumed.
 
     A refusal takes no room, so it changes nothing for the next one. `computed` is for `Case.once_for_all`.
+    With `for_headlines`, findings that cannot be a job's headline may be left out.
     """
 
-    def __init__(self, cluster: Cluster, state: State, now: int) -> None:
-        self.trial = Trial(cluster, state, now)
+    def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
+        self.trial, self.for_headlines = Trial(cluster, state, now), for_headlines
         self.newest_node_us = max((node.created_us for node in state.node_records.values()), default=0)
         self.log = ReadAhead(cluster, state)
         self.computed: dict[object, object] = {}

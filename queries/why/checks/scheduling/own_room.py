@@ -38,6 +38,7 @@ from ganger.queries.why.checks.scheduling.kept_off import (
 class OwnRoom(Check):
     codes = ("scheduling.holdsNodes", "scheduling.roomKept", "scheduling.holdsLater")
     tells_equal_jobs_apart = True
+    only_waits = True
 
     def run(self, case: Case) -> Iterator[Finding]:
         state = case.state
