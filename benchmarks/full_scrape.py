@@ -19,6 +19,7 @@ def print_scrape(file: str) -> None:
     objects = json.loads(Path(file).read_text())
     with TemporaryDirectory() as folder, scheduled(Path(folder, "log.db"), objects, settings) as cluster:
         JobsByCause(cluster).current()  # imports the checks
+        gc.collect()  # as a scheduler does after each check
         began = time.process_time()
         jobs = JobsByCause(cluster).current()
         print(len(jobs), time.process_time() - began)

@@ -186,7 +186,8 @@ def _first_as_logged(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Ca
     shared, entity = case.shared, unit.entity
     if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case
-    likeness = likeness, attempt_in(shared.log.event(entity.last_attempt)).scheduler
+    if not case.state.gpu.holds:  # an earlier release may have held nodes without logging that
+        likeness = likeness, attempt_in(shared.log.event(entity.last_attempt)).scheduler
     first = _first_with(case, likeness)
     if first.unit is not None and first.unit.refusal_now is not None:
         return first

@@ -96,6 +96,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
 
 
 @cache
-def checks_of(stage: Stage) -> tuple[Check, ...]:
-    """The `CHECK` of each module. They are imported late, since most commands need few stages."""
-    return tuple(import_module(f"{__package__}.{stage}.{name}").CHECK for name in _MODULES[stage])
+def checks_of(stage: Stage, *, with_kueue: bool = True) -> tuple[Check, ...]:
+    """The `CHECK` of each module. They are imported late, since most commands need few of them."""
+    names = (name for name in _MODULES[stage] if with_kueue or not name.startswith("kueue."))
+    return tuple(import_module(f"{__package__}.{stage}.{name}").CHECK for name in names)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, joined
+from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.equal_jobs import first_equal, may_have_equals, pods_in_turn
 from ganger.queries.why.checks.check import Check
@@ -22,11 +23,11 @@ _ForEquals: TypeAlias = dict[Check, Sequence[Finding] | None]
 
 def results_of(case: Case, stage: Stage) -> Results:
     if case.shared is None or _reads_own_objects(case, stage):
-        return _run(case, checks_of(stage))
+        return _run(case, _checks_for(case, stage))
     first = first_equal(case)
     kept = first.once(_nothing_kept)
     if first is case or stage not in kept:
-        results = _run(case, checks_of(stage))
+        results = _run(case, _checks_for(case, stage))
         if first is case and case.once(may_have_equals):
             kept[stage] = _for_equals(case, stage, results)
         return results
@@ -37,6 +38,12 @@ def results_of(case: Case, stage: Stage) -> Results:
         else:
             results[check] = found and [_as_own(case, first, each) for each in found]
     return results
+
+
+def _checks_for(case: Case, stage: Stage) -> Sequence[Check]:
+    """The checks of Kueue find nothing without a ClusterQueue or a Workload."""
+    read = case.state.read_objects
+    return checks_of(stage, with_kueue=CLUSTER_QUEUE.name in read or KUEUE_WORKLOAD.name in read)
 
 
 def _reads_own_objects(case: Case, stage: Stage) -> bool:
@@ -59,7 +66,7 @@ def _nothing_kept(_: Case) -> dict[Stage, _ForEquals]:
 def _for_equals(case: Case, stage: Stage, results: Results) -> _ForEquals:
     """Remedies are left out: they edit the objects of the first job, and no list of jobs shows them."""
     kept: _ForEquals = {}
-    for check in checks_of(stage):
+    for check in _checks_for(case, stage):
         if check.only_waits and case.shared and case.shared.for_headlines and _blocks_all(kept):
             continue
         found = results.get(check, ())

@@ -23,7 +23,7 @@ class WarnsCheck(Check):
         return case.forked_at is None and not job.missing and bool(job.pending or job.bound)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        parts = [part for part, _ in going_parts(case) if not is_general(part)]
+        parts = [part for part, _ in going_parts(case) if not is_general(part) and case.said(part.uid)]
         if not parts:
             return
         refused = _refused_later(case, parts)
