@@ -193,7 +193,9 @@ def test_an_empty_list_of_pending_jobs_is_not_the_result_of_a_wrong_name():
             1,
             0,
         ]
-        assert agent.ask("pending", namespace="reserch")["notes"][0].endswith("started: job/research/train")
+        unknown, elsewhere, *_ = agent.ask("pending", namespace="reserch")["notes"]
+        assert unknown == 'there is no namespace "reserch" among those that were read'
+        assert elsewhere.endswith("started: job/research/train")
 
 
 @pytest.mark.parametrize(("number", "code"), [(None, 0), (signal.SIGTERM, 0), (signal.SIGINT, 130)])
