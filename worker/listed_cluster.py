@@ -8,7 +8,7 @@ from bisect import bisect_right
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from itertools import groupby, islice
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import Event, Payload, subjects
@@ -136,10 +136,9 @@ class ListedCluster(Cluster):
         return self._events[position - 1] if 0 < position <= len(self._events) else super().event(position)
 
     def events_at(self, positions: Collection[int]) -> dict[int, Event]:
-        return {each: self._events[each - 1] for each in positions if 0 < each <= len(self._events)}
-
-    def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
-        return {position: self.manifest_at(position) for position in positions}
+        found = {each: self._events[each - 1] for each in positions if 0 < each <= len(self._events)}
+        others = [each for each in positions if each not in found]
+        return found | super().events_at(others) if others else found
 
     def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
         return iter(self._events[after:until])

@@ -18,6 +18,7 @@ from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.live.advising.scheduler_verdicts import HasManifests, is_labelled
 from ganger.live.advising.unread_objects import is_list
 from ganger.live.creation.refusals import creation_refusal
 from ganger.live.jobs.reader import PodRole
@@ -46,10 +47,14 @@ def pods_in_turn(case: Case) -> list[Pod]:
 def may_have_equals(case: Case) -> bool:
     if case.shared is None or case.unit is None:
         return False
-    return _all_pods_wait(case, case.unit) if case.job.pods else _waits_in_kueue(case, case.unit)
+    return (
+        _all_pods_wait(case, case.unit, case.shared.log)
+        if case.job.pods
+        else _waits_in_kueue(case, case.unit)
+    )
 
 
-def _all_pods_wait(case: Case, unit: SchedulingUnit) -> bool:
+def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) -> bool:
     """Whether all its Pods exist and wait together, and nothing else is known of them."""
     job, state = case.job, case.state
     if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
@@ -62,7 +67,7 @@ def _all_pods_wait(case: Case, unit: SchedulingUnit) -> bool:
         return not job.groups
     if group.kind != POD_GROUP.name or group.parent or group.followers or group.task_minimums:
         return False
-    return job.groups == (group,) and (not group.foreign or _is_labelled(unit))
+    return job.groups == (group,) and (not group.foreign or is_labelled(manifests, group))
 
 
 def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:
@@ -111,12 +116,6 @@ def _first_with(case: Case, likeness: Hashable) -> Case:
 
 def _no_cases(_: Case) -> dict[Hashable, Case]:
     return {}
-
-
-def _is_labelled(unit: SchedulingUnit) -> bool:
-    from ganger.live.foreign.labelled import Labelled
-
-    return isinstance(unit.reported.system, Labelled)
 
 
 def _of_job(case: Case) -> Hashable:
