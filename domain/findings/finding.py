@@ -100,7 +100,8 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     A check proposes it. `proved`, `remains` and `evicts` are the result of its test on a copy of the cluster;
     without `edits` it cannot be tested. `before` and `after` are the value that changes. `commands` are for a
     shell, and are never run. `loses` are the other jobs that it stops, `gains` those that wait and could use
-    the room that it makes.
+    the room that it makes. With `stops_no_work`, it only removes Pods that do no work: a deadlock, a
+    leftover, or a Pod of the job that differs from its template.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
@@ -120,6 +121,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     gains: tuple[str, ...] = ()
     parts: "tuple[Remedy, ...]" = ()
     pods: tuple[str, ...] = ()
+    stops_no_work: bool = False
 
 
 class Coded:
