@@ -27,7 +27,7 @@ from ganger.domain.explaining.recorded_attempt import (
 from ganger.domain.explaining.waiting.assumed_pods import assumed_below
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import PodEvicted
-from ganger.domain.state.group_forest import Flaw, Tree
+from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -96,7 +96,7 @@ def quorum_part(question: Question, group: Group) -> Quorum:
         scheduled=scheduled,
         placeable=placeable,
         missing=lacking,
-        ready=UNSET if group.kind == POD_GROUP else _ready_below(state, group),
+        ready=UNSET if group.kind == POD_GROUP else state.forest.ready_below(group.key),
         assumed=_assumed(state, group) or UNSET,
     )
 
@@ -124,12 +124,6 @@ def _counts(state: State, group: Group) -> tuple[int, int]:
         return members.created, len(members.bound)
     children = state.forest.tree(group).children
     return len(children), sum(is_started(state, child) for child in children)
-
-
-def _ready_below(state: State, composite: Group) -> int:
-    """How many groups directly below a composite have their quorum; 0 in a ring."""
-    in_ring = state.forest.chain(composite.kind, composite.key).flaw is Flaw.RING
-    return 0 if in_ring else state.forest.ready_below(composite.key)
 
 
 def is_started(state: State, tree: Tree) -> bool:

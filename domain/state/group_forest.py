@@ -7,6 +7,9 @@ A PodGroup is ready if it has minCount Pods, a composite if minGroupCount of its
 the whole tree after each change of a Pod would be slow. So the forest keeps the set of ready groups, and for
 each composite the number of ready children. A change goes up the tree only as long as it makes a group ready
 or unready (`_rise`). Source: kube-scheduler 1.37, hierarchy tracker.
+
+A composite in a ring does not count for its parent. Otherwise a ring that was ready once would keep itself
+ready, and readiness would depend on the order of events, which a snapshot does not have.
 """
 
 import enum
@@ -98,7 +101,9 @@ class Forest:
         self._ready_below: dict[str, int] = {}
         """How many children of each composite are ready."""
         self._ready: set[str] = set()
-        """The subjects of the groups that are ready."""
+        """The subjects of the groups that count as ready for their parents."""
+        self._in_ring: set[str] = set()
+        """The subjects of the composites that are their own ancestors."""
 
     def copy_for(
         self, groups: Mapping[str, Group], composites: Mapping[str, Group], members: Mapping[str, Members]
@@ -113,6 +118,7 @@ class Forest:
             for key, children in self._below.items()
         }
         other._ready_below, other._ready = self._ready_below.copy(), self._ready.copy()
+        other._in_ring = self._in_ring.copy()
         return other
 
     # Looking up
@@ -174,7 +180,7 @@ class Forest:
         return Tree(group, tuple(self._tree(child, level + 1) for child in self.children(group.key)))
 
     def ready(self, group: Group) -> bool:
-        """Whether `group` has its quorum; groups in a ring may be said to have theirs or not."""
+        """Whether `group` has its quorum."""
         if group.kind == POD_GROUP:
             members = self._members.get(group.key)
             return (0 if members is None else members.created) >= group.min_count
@@ -189,7 +195,10 @@ class Forest:
     def put(self, group: Group) -> None:
         if group.above is not None:
             self._below.setdefault(group.above, {})[group.subject] = group
-        self._rise(group)
+        ring = self._ring_of(group)
+        self._in_ring.update(each.subject for each in ring)
+        for each in ring or (group,):
+            self._rise(each)
 
     def drop(self, group: Group) -> None:
         if group.above is not None:
@@ -200,6 +209,12 @@ class Forest:
         if group.subject in self._ready:
             self._ready.remove(group.subject)
             self._rise(self._count(group, -1))
+        member: Group | None = group
+        while member is not None and member.above is not None and member.subject in self._in_ring:
+            self._in_ring.remove(member.subject)
+            if member is not group:
+                self._rise(member)
+            member = self._composites.get(member.above)
 
     def count(self, key: str) -> None:
         """Bring the readiness up to date after a change of the Pods that name the PodGroup `key`."""
@@ -207,9 +222,19 @@ class Forest:
         if group is not None and group.parent is not None:
             self._rise(group)
 
+    def _ring_of(self, group: Group) -> tuple[Group, ...]:
+        """Return the composites of the ring that `group` is in; empty if it is in no ring."""
+        if group.kind == POD_GROUP or group.key not in self._below:
+            return ()
+        groups = self.chain(COMPOSITE, group.key).groups
+        return groups if groups[-1].above == group.key else ()
+
     def _rise(self, group: Group | None) -> None:
         """Bring the readiness of `group` up to date, and that of its parents as long as it changes."""
-        while group is not None and (ready := self.ready(group)) != (group.subject in self._ready):
+        while group is not None:
+            ready = group.subject not in self._in_ring and self.ready(group)
+            if ready == (group.subject in self._ready):
+                return
             if ready:
                 self._ready.add(group.subject)
             else:

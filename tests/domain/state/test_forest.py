@@ -54,11 +54,11 @@ def plain_chain(state: State, leaf: str) -> tuple[list[str], str | None]:
 
 
 def plain_ready(state: State, of: Group) -> bool:
-    """Whether `of`, which is in no ring, has its quorum by KEP-6012."""
+    """Whether `of` has its quorum by KEP-6012. A child in a ring does not count."""
     if of.kind == "PodGroup":
         standings = [state.stage_of(each) for each in state.pods.values() if each.group == of.key]
         return sum(each in (PodStage.PENDING, PodStage.BOUND) for each in standings) >= of.min_count
-    below = [each for each in (*state.groups.values(), *state.composites.values()) if each.parent == of.name]
+    below = [each for each in all_groups(state) if each.parent == of.name and not is_in_ring(state, each)]
     return sum(plain_ready(state, each) for each in below) >= of.min_count
 
 
@@ -69,16 +69,17 @@ def plain_name(state: State, leaf: str) -> str:
     return way[-1] if end is None else end
 
 
-def in_no_ring(state: State) -> list[Group]:
-    def ends(of: Group) -> bool:
-        seen = set()
-        at: Group | None = of
-        while at is not None and at.subject not in seen:
-            seen.add(at.subject)
-            at = None if at.above is None else state.composites.get(at.above)
-        return at is None
+def all_groups(state: State) -> list[Group]:
+    return [*state.groups.values(), *state.composites.values()]
 
-    return [each for each in (*state.groups.values(), *state.composites.values()) if ends(each)]
+
+def is_in_ring(state: State, of: Group) -> bool:
+    at: Group | None = of
+    for _ in state.composites:
+        at = None if at is None or at.above is None else state.composites.get(at.above)
+        if at is of:
+            return True
+    return False
 
 
 @given(forests())
@@ -93,7 +94,7 @@ def test_what_is_kept_is_what_the_plain_definitions_say(steps: list[ForestStep])
         assert [each.subject for each in chain.groups] == way
         assert chain.missing == (None if end in (None, "ring", "deep") else end)
         assert state.forest.entity_name(leaf) == plain_name(state, leaf)
-    for each in in_no_ring(state):
+    for each in all_groups(state):
         assert state.forest.ready(each) is plain_ready(state, each), each.subject
 
 
@@ -134,7 +135,7 @@ def test_a_state_that_was_encoded_keeps_the_same_forest(steps: list[ForestStep])
         take_step(story, step, f"uid-{number}")
     again = decode_state(encode_state(story.state))
     assert encode_state(again) == encode_state(story.state)
-    for each in in_no_ring(again):
+    for each in all_groups(again):
         assert again.forest.ready(each) is story.state.forest.ready(each)
     for name in again.queue.entities:
         assert again.waiting_pods(name) == story.state.waiting_pods(name)
@@ -145,6 +146,28 @@ def test_a_state_that_was_encoded_keeps_the_same_forest(steps: list[ForestStep])
 
 
 # One case after the other
+
+
+@pytest.mark.parametrize("length", [1, 2, 3, MOST_LEVELS + 2])
+def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
+    def ready_groups() -> set[str]:
+        folded, restored = (
+            {each.name for each in all_groups(state) if state.forest.ready(each)}
+            for state in (story.state, decode_state(encode_state(story.state)))
+        )
+        assert folded == restored
+        return folded
+
+    story = MemoryLog(*line(length), pod("g-0", group="g"))
+    whole_line = ready_groups()
+    assert len(whole_line) == length + 1
+    story.append(fact(composite("l1", 1, **under(f"l{length}")), "Updated"))
+    story.append(ev.PodDeleted(key="default/g-0", uid="uid-of-g-0", group="default/g", node=None))
+    assert ready_groups() == set()
+    story.add(pod("g-1", group="g"))
+    assert ready_groups() == {"g", f"l{length}"}
+    story.append(deleted("CompositePodGroup", "l1")).add(composite("l1", 1))
+    assert ready_groups() == whole_line
 
 
 @pytest.mark.parametrize(
