@@ -20,6 +20,7 @@ from ganger.testing.memory_log import MemoryLog
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.kubelet import Kubelet
+from ganger.worker.livelock import bounded_steps
 from ganger.worker.object_views import as_stored, record_of
 
 
@@ -82,11 +83,14 @@ class MemoryCluster(MemoryLog):
 
     def let_nodes_act(self) -> "MemoryCluster":
         """Let the kubelet and the controllers do what is due."""
+        steps = bounded_steps(self.state)
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
+            next(steps)
             batch = self._batch()
             self.kubelet.act(self.state, batch, self.now)
             self.append(*batch.payloads)
         while self.controllers.has_work:
+            next(steps)
             batch = self._batch()
             self.controllers.act(self.state, batch)
             self.append(*batch.payloads)
@@ -103,8 +107,10 @@ class MemoryCluster(MemoryLog):
         return decision
 
     def settle(self) -> "MemoryCluster":
-        """Let time pass until nothing more would happen."""
+        """Let time pass until nothing more would happen. Raises Livelock if the steps do not end."""
+        steps = bounded_steps(self.state)
         while True:
+            next(steps)
             self.let_nodes_act()
             self.decide()
             if self.controllers.has_work:

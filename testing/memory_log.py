@@ -16,6 +16,7 @@ from ganger.queries.why.answer.conclusions import Conclusions, explanation_of
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.testing.manifests import Manifest, key_of
 from ganger.worker.clocks import START
+from ganger.worker.livelock import bounded_steps
 
 
 def fact(manifest: Manifest, change: str = "Added") -> ev.Payload:
@@ -61,7 +62,9 @@ class MemoryLog:
 
     def decide(self) -> "MemoryLog":
         """Make all decisions that are due, and append them."""
+        steps = bounded_steps(self.state)
         while (decision := decide(self.state, self.now)) is not None:
+            next(steps)
             self.append(*decision.payloads)
         return self
 

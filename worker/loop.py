@@ -23,6 +23,7 @@ from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import SCHEDULER, Cluster
 from ganger.worker.controllers import manager
+from ganger.worker.livelock import bounded_steps
 from ganger.worker.schedulable import Schedulable
 
 
@@ -181,13 +182,20 @@ class Worker(Decider):
             clock.advance_to(due)
 
     def settle(self, clock: VirtualClock) -> None:
-        """Move the clock from one step to the next until nothing more is due but timeouts."""
+        """Move the clock from one step to the next until nothing more is due but timeouts.
+
+        Raises Livelock if the steps do not end.
+        """
+        steps = bounded_steps(self.cluster.state)
         while True:
-            while self.step():
-                pass
-            due = self.next_due()
-            if due is None or self.next_progress() is None:
+            next(steps)
+            if self.step():
+                continue
+            due, progress = self.next_due(), self.next_progress()
+            if due is None or progress is None:
                 return
+            if due < progress:  # a timeout repeats for as long as another Pod runs, which is no livelock
+                steps = bounded_steps(self.cluster.state)
             clock.advance_to(due)
 
     def _refresh(self) -> None:
