@@ -1,9 +1,11 @@
 """CI does not let a test of PostgreSQL or in a browser be skipped; at one's own desk it may be.
 
 CI also runs `slow` tests, and all cases of `sampled` tests. A test that starts a process needs a marker.
+Each run has the same examples, a time limit for each test, and a SIGINT that works.
 """
 
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -41,6 +43,30 @@ from subprocess import run
 def test_marked(): run(["true"])
 
 def test_unmarked(): run(["true"])
+"""
+INTERRUPTING = """
+import signal, subprocess
+
+def test_interrupt(): assert subprocess.run(["sh", "-c", "kill -INT $$"]).returncode == -signal.SIGINT
+"""
+HANGING = """
+from hypothesis import given, strategies as st
+
+@given(st.integers())
+def test_hangs(number):
+    while True: pass
+
+def test_next(): ...
+"""
+DRAWING = """
+import os
+from hypothesis import given, strategies as st
+
+if os.environ.get("IMPORT_MORE"):
+    import ganger.domain.kube.messages
+
+@given(st.lists(st.text(), min_size=30))
+def test_draws(texts): print("drawn", ascii(texts))
 """
 
 
@@ -92,3 +118,31 @@ def test_a_process_needs_its_marker(tmp_path: Path, request: pytest.FixtureReque
     told = _pytest(tmp_path, STARTING, "", "-p", "support.suite.processes").stdout
     assert "1 failed, 1 passed" in told
     assert "@pytest.mark.processes is missing: ['true']" in told
+
+
+def test_a_process_of_a_background_job_gets_sigint(tmp_path: Path) -> None:
+    handler = signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        assert "1 passed" in _pytest(tmp_path, INTERRUPTING, "").stdout
+    finally:
+        signal.signal(signal.SIGINT, handler)
+
+
+def test_a_property_that_hangs_fails_and_the_next_test_runs(tmp_path: Path, monkeypatch) -> None:
+    assert "PYTEST_TIMEOUT" in os.environ
+    monkeypatch.setenv("PYTEST_TIMEOUT", "2")
+    output = _pytest(tmp_path, HANGING, "", "-p", "pytest_timeout").stdout
+    assert "1 failed, 1 passed" in output
+    assert "TimeLimitExceeded: Timeout" in output
+
+
+@pytest.mark.parametrize(("profile", "is_repeated"), [("", True), ("soak", False)])
+def test_only_soak_draws_fresh_examples(profile: str, is_repeated: bool, tmp_path: Path, monkeypatch) -> None:
+    def examples() -> list[str]:
+        return [line for line in _pytest(tmp_path, DRAWING, "", "-s").stdout.splitlines() if "drawn" in line]
+
+    monkeypatch.setenv("HYPOTHESIS_PROFILE", profile)
+    first = examples()
+    monkeypatch.setenv("IMPORT_MORE", "1")
+    assert len(first) == 10
+    assert (examples() == first) is is_repeated

@@ -3,7 +3,7 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from hypothesis import given, seed, settings
+from hypothesis import given, settings
 
 from ganger.replay.comparing.applying import apply_any
 from ganger.replay.comparing.whatif import whatif
@@ -39,7 +39,6 @@ def without_job(cluster, job):
     return [each for each in cluster.objects if not is_own(each)], written
 
 
-@seed(1)
 @settings(max_examples=rounds(15, ci=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):

@@ -34,6 +34,7 @@ SCENARIOS = (
     "backups",
     "scheduler",
     "failures",
+    "properties",
 )
 MINUTES = 10
 SCHEDULER_ROUNDS = 200

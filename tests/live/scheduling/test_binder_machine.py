@@ -195,7 +195,6 @@ def test_bindings_and_evictions_are_safe_in_any_order(sqlite_store):
             max_examples=rounds(20, ci=100),
             stateful_step_count=25,
             deadline=None,
-            derandomize=True,
             suppress_health_check=list(HealthCheck),
         ),
     )

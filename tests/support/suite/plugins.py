@@ -1,13 +1,14 @@
-"""What every run of the tests has: Hypothesis profiles, and no test of PostgreSQL, in a browser, of a real
-kube-apiserver or with helm skipped unseen in CI.
+"""What every run of the tests has: Hypothesis profiles, a time limit, and no test of PostgreSQL, in a
+browser, of a real kube-apiserver or with helm skipped unseen in CI.
 
 Loaded by `-p support.suite.plugins` (pyproject.toml). The profile is `ci` where the variable CI is set, else
-`dev`; HYPOTHESIS_PROFILE names another one.
+`dev`; HYPOTHESIS_PROFILE names another one. Only `soak` draws fresh examples.
 """
 
 import gc
 import os
 import shutil
+import signal
 import tempfile
 from collections import defaultdict
 from collections.abc import Generator, Iterator
@@ -15,23 +16,29 @@ from itertools import count
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
-from support.suite.rounds import IN_CI
+from support.suite.rounds import IN_CI, rounds
 
-# How fast the machine is says nothing about a test, so neither profile minds slow examples.
-settings.register_profile("dev", max_examples=10, deadline=None, suppress_health_check=[HealthCheck.too_slow])
-# Derandomized: a commit is green or red, whoever runs it. `dev` keeps looking elsewhere each time.
+# Seeded: a commit is green or red, whoever runs it. How fast the machine is says nothing about a test.
 settings.register_profile(
-    "ci",
-    max_examples=100,
+    "dev",
+    max_examples=10,
     deadline=None,
     derandomize=True,
     database=None,
     print_blob=True,
     suppress_health_check=[HealthCheck.too_slow],
 )
-settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or ("ci" if IN_CI else "dev"))
+settings.register_profile("ci", settings.get_profile("dev"), max_examples=100)
+_SEEDED_PROFILE = rounds("dev", ci="ci")
+settings.register_profile("soak", settings.get_profile(_SEEDED_PROFILE), derandomize=False)
+settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE") or _SEEDED_PROFILE)
+# Hypothesis also draws the constants of all modules that are imported so far, and has no setting for that.
+# The examples of a seed would then depend on the tests that the same process has run before.
+providers._get_local_constants = lambda: providers._local_constants
 
+os.environ.setdefault("PYTEST_TIMEOUT", str(rounds(600, ci=1800)))  # seconds for each test
 
 MEMORY = "/dev/shm"
 
@@ -87,7 +94,29 @@ def pytest_xdist_auto_num_workers() -> Generator[None, int, int]:
     return cores if "PYTEST_XDIST_AUTO_NUM_WORKERS" in os.environ else cores + 1
 
 
+class TimeLimitExceeded(BaseException):
+    """Ends a test. After an ordinary failure, Hypothesis would run the example again, without a limit."""
+
+
+@pytest.hookimpl(optionalhook=True, wrapper=True)
+def pytest_timeout_set_timer() -> Generator[None, object, object]:
+    result = yield
+    fail_test = signal.getsignal(signal.SIGALRM)
+
+    def end_test(*arguments: object) -> None:
+        try:
+            fail_test(*arguments)
+        except pytest.fail.Exception as failure:
+            raise TimeLimitExceeded(failure.msg) from None
+
+    if callable(fail_test):
+        signal.signal(signal.SIGALRM, end_test)
+    return result
+
+
 def pytest_configure(config: pytest.Config) -> None:
+    # A shell starts a background job with SIGINT ignored, and each process of a test would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     gc.set_threshold(50_000)  # as the command and the server do
     _keep_files_in_memory()
     config.addinivalue_line("markers", "sampled(every): outside CI, run the first case and one in `every`")

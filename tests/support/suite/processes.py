@@ -2,6 +2,8 @@
 
 A test gets it if its code or that of its fixtures leads to `subprocess`, or if it is a case for PostgreSQL.
 A test in which ganger itself starts a process is marked by hand. Without the marker, that test fails.
+
+The same search gives the marker `hypothesis` to the properties that Hypothesis does not recognize itself.
 """
 
 import inspect
@@ -16,6 +18,7 @@ import pytest
 from support.paths import TESTS
 
 _STARTERS = frozenset({"subprocess", "embedded_postgres", "sync_playwright", "assert_deterministic"})
+_PROPERTY_RUNNERS = frozenset({"given", "run_state_machine_as_test"})
 _started: list[str] = []
 
 
@@ -34,8 +37,10 @@ def pytest_itemcollected(item: pytest.Function) -> None:
     fixtures = (each[-1].func for each in item._fixtureinfo.name2fixturedefs.values())
     cases = item.callspec.params.values() if hasattr(item, "callspec") else ()
     is_postgres = any(isinstance(case, str) and case.startswith("postgres") for case in cases)
-    if is_postgres or any(map(_starts_processes, (item.function, *fixtures))):
+    if is_postgres or any(_uses_any(each, _STARTERS) for each in (item.function, *fixtures)):
         item.add_marker("processes")
+    if item.config.option.markexpr == "hypothesis" and _uses_any(item.function, _PROPERTY_RUNNERS):
+        item.add_marker("hypothesis")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -50,13 +55,13 @@ def pytest_runtest_logstart() -> None:
 
 
 @cache
-def _starts_processes(function: object) -> bool:
-    """Whether `function` names one of _STARTERS, itself or through other code of the tests."""
+def _uses_any(function: object, names: frozenset[str]) -> bool:
+    """Whether `function` names one of `names`, itself or through other code of the tests."""
     seen, waiting = set(), list(_functions(function))
     while waiting:
         if (each := waiting.pop()) not in seen:
             seen.add(each)
-            if not _STARTERS.isdisjoint(_names(each.__code__)):
+            if not names.isdisjoint(_names(each.__code__)):
                 return True
             waiting += _used_by(each)
     return False
