@@ -8,12 +8,15 @@ import asyncio
 import threading
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
+from functools import partial
 from typing import Any, Final, cast
+from weakref import WeakValueDictionary
 
 from fastapi import Request
 from fastapi.responses import Response
 from fastapi.routing import APIRoute
 
+from ganger.api.auth.access import access_of
 from ganger.api.errors import TooManyRequests
 from ganger.domain.errors import BadRequest
 
@@ -23,11 +26,16 @@ MANY: Final = 500
 
 class Slots:
     """Limits how many answers are `made` at a time, and how many requests are `waiting`; for one event
-    loop."""
+    loop.
+
+    A request first passes the limit of its reader, which has one slot less, and then the limit of all
+    readers. So one reader cannot take all slots, and its further requests do not wait ahead of other readers.
+    """
 
     def __init__(self, made: int, waiting: int) -> None:
-        self._free = asyncio.Semaphore(made)
-        self._waiting = waiting
+        self._shared_limit = _Limit(made, waiting)
+        self._new_reader_limit = partial(_Limit, max(made - 1, 1), waiting)
+        self._reader_limits: WeakValueDictionary[str, _Limit] = WeakValueDictionary()
 
     @asynccontextmanager
     async def taken(self, request: Request) -> AsyncIterator[None]:
@@ -37,15 +45,34 @@ class Slots:
         leaves.
         """
         request.state.left = threading.Event()
+        reader_limit = self._reader_limits.setdefault(_reader_name(request), self._new_reader_limit())
         leaving = asyncio.ensure_future(_leaving(request))
         try:
-            await self._enter(leaving)
-            try:
+            async with reader_limit.slot(leaving), self._shared_limit.slot(leaving):
                 yield
-            finally:
-                self._free.release()
         finally:
             leaving.cancel()
+
+
+def _reader_name(request: Request) -> str:
+    """Return the user of `request`, or the address of its client if the server asks for no token."""
+    return access_of(request).user or (request.client.host if request.client else "")
+
+
+class _Limit:
+    """A semaphore of `made` slots, for which at most `waiting` requests wait."""
+
+    def __init__(self, made: int, waiting: int) -> None:
+        self._free = asyncio.Semaphore(made)
+        self._waiting = waiting
+
+    @asynccontextmanager
+    async def slot(self, leaving: asyncio.Future[None]) -> AsyncIterator[None]:
+        await self._enter(leaving)
+        try:
+            yield
+        finally:
+            self._free.release()
 
     async def _enter(self, leaving: asyncio.Future[None]) -> None:
         if not self._free.locked():

@@ -1,15 +1,19 @@
 """Questions that take long have slots of their own, so that all else is answered at once."""
 
 import asyncio
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from itertools import islice
+from pathlib import Path
 from threading import Event, Semaphore, Thread
-from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 
 import pytest
 from fastapi import Request
+from fastapi.testclient import TestClient
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.api.auth.access import ACCESS, UNRESTRICTED
 from ganger.api.concurrency_limits import Slots, has_left
 from ganger.api.errors import TooManyRequests
 from ganger.api.routers import objects
@@ -17,6 +21,7 @@ from ganger.api.routers import replay as replay_route
 from ganger.domain.errors import BadRequest, NotFound
 from support.objects.build import group, node, pod
 from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api
+from support.running.tokens import bearer, require_tokens
 
 LONG = [
     ("POST", f"{BOOK}/replay"),
@@ -100,6 +105,34 @@ def test_who_finds_no_slot_is_told_while_others_are_answered(
     assert api.client.post(f"{BOOK}/replay").status_code == 200
 
 
+@pytest.mark.parametrize("known_by", ["token", "address"])
+def test_the_slow_questions_of_one_reader_leave_a_slot_for_another(
+    api: Api, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, known_by: str
+) -> None:
+    api.post(NODES, node("n"))
+    api.post(PODS, pod("p"))
+    if known_by == "token":
+        require_tokens(api, tmp_path, ada={"namespaces": ["*"]}, bob={"namespaces": ["*"]})
+    go_on, replay = Event(), replay_route.replay
+
+    def slowly(*words: Any, **named: Any) -> Any:
+        assert go_on.wait(60)
+        return replay(*words, **named)
+
+    monkeypatch.setattr(replay_route, "replay", slowly)
+    address = "192.0.2.1" if known_by == "address" else "testclient"
+    bob = TestClient(api.app, str(api.client.base_url), headers=bearer("bob"), client=(address, 1))
+    bob.portal = api.client.portal  # a server has one event loop
+    with ThreadPoolExecutor(20) as threads:
+        asked = [threads.submit(api.client.post, f"{BOOK}/replay", headers=bearer("ada")) for _ in range(20)]
+        try:
+            assert [each.result().status_code for each in islice(as_completed(asked, 60), 5)] == [429] * 5
+            assert {path: bob.request(*path).status_code for path in LONG[1:]} == dict.fromkeys(LONG[1:], 200)
+        finally:
+            go_on.set()
+    assert {each.result().status_code for each in asked} == {200, 429}
+
+
 def test_long_lists_have_slots_of_their_own(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(objects, "MANY", 2)
     api.post(NODES, node("n1"), node("n2"), node("n3"))
@@ -145,11 +178,14 @@ def test_a_cluster_that_takes_long_to_open_delays_no_other(api: Api, monkeypatch
 class Client:
     """A client with one question, which is answered when it `ends`, and which may leave before."""
 
-    def __init__(self, slots: Slots) -> None:
+    def __init__(self, slots: Slots, reader: object) -> None:
+        self.reader = reader
         self.ends = asyncio.Event()
         self.leaves = asyncio.Event()
         self.answered = False
-        self.request = cast(Request, SimpleNamespace(receive=self._receive, state=SimpleNamespace()))
+        self.request = Request(
+            {"type": "http", "client": (str(reader), 1), ACCESS: UNRESTRICTED}, self._receive
+        )
         self.task = asyncio.ensure_future(self._ask(slots))
 
     async def _receive(self) -> dict[str, str]:
@@ -164,7 +200,7 @@ class Client:
 
 
 async def _settled() -> None:
-    for _ in range(20):
+    for _ in range(40):
         await asyncio.sleep(0)
 
 
@@ -183,7 +219,7 @@ def test_slots_are_never_overtaken_nor_lost(
         for move, number in moves:
             there = [each for each in clients if not each.task.done()]
             if move == "comes":
-                clients.append(Client(slots))
+                clients.append(Client(slots, reader=len(clients)))
                 await _settled()
                 if len(there) >= answered + waiting:
                     assert isinstance(clients.pop().task.exception(), TooManyRequests)
@@ -202,3 +238,21 @@ def test_slots_are_never_overtaken_nor_lost(
         await asyncio.gather(*(each.task for each in clients), return_exceptions=True)
 
     asyncio.run(play())
+
+
+def test_a_reader_waits_behind_few_of_the_questions_that_others_have_sent() -> None:
+    async def play() -> list[object]:
+        slots, answered = Slots(made=3, waiting=12), []
+        clients = [Client(slots, reader) for reader in ["ada"] * 14 + ["bob"] * 14 + ["eve"]]
+        await _settled()
+        while clients:
+            running = [each for each in clients if each.answered]
+            assert len(running) < 3 or len({each.reader for each in running}) > 1
+            answered += [each for each in running if each not in answered]
+            running[0].ends.set()
+            await running[0].task
+            clients.remove(running[0])
+            await _settled()
+        return [each.reader for each in answered]
+
+    assert asyncio.run(play()).index("eve") == 4
