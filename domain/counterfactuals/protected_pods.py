@@ -36,8 +36,8 @@ class ProtectedPods:
         self._devices = {name for name in requested if "/" in name}
         self._daemons: set[object] = set()
 
-    def include(self, pods: Sequence[Pod]) -> bool:
-        """Whether `pods`, which are of one job, must stay.
+    def include(self, pods: Sequence[Pod], *, are_idle: bool = False) -> bool:
+        """Whether `pods`, which are of one job, must stay. Pods that `are_idle` serve no others.
 
         This reads a manifest, but only one for a DaemonSet: that owns all Pods with its labels.
         """
@@ -50,7 +50,7 @@ class ProtectedPods:
             self._daemons.add((first.namespace, first.labels))
         if kind in _OF_NODES or made_by in self._workloads:
             return True
-        return kind in SERVICES and not self._hold_devices(pods)
+        return kind in SERVICES and not (are_idle or self._hold_devices(pods))
 
     def _hold_devices(self, pods: Sequence[Pod]) -> bool:
         requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)

@@ -34,6 +34,12 @@ def readable_quantity(resource: str, quantity: str) -> str:
     return readable(resource, int(parse_quantity(quantity) * (1000 if resource == CPU else 1)))
 
 
+def round_quota(resource: str, amount: int) -> int:
+    """Round `amount` up to what a person would write as a quota: whole cpus, and whole GiB."""
+    unit = 1000 if resource == CPU else 2**30 if is_in_bytes(resource) else 1
+    return -(-amount // unit) * unit
+
+
 def scarce_first(resource: str) -> tuple[int, str]:
     """The sort key by which GPUs and the like come first, then other extended resources, then cpu and
     memory."""

@@ -109,6 +109,8 @@ class JobFacts(NamedTuple):
     - `is_autoscaled`: whether an autoscaler chooses the job's size, and not its user.
     - `locks`: the locks that the job has, as the messages of waiting jobs name them.
     - `blocked`: the condition by which its controller makes no Pod until its scheduling objects are right.
+    - `enough_to_work`: how many running Pods may do work without the others; None if it needs all.
+    - `revision`: the label controller-revision-hash that each new Pod gets; empty if that is not known.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
     """
 
@@ -131,6 +133,8 @@ class JobFacts(NamedTuple):
     locks: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     blocked: Quoted | None = None
+    enough_to_work: int | None = None
+    revision: str = ""
 
     def says(self, *progress: Progress) -> bool:
         return (
@@ -182,6 +186,9 @@ class JobReader(ABC):
     rolls_out: ClassVar[bool] = False
     """Whether its controller replaces the Pods that run when its template changes."""
 
+    has_fixed_template: ClassVar[bool] = False
+    """Whether its template stays as it is while it has Pods, so that no Pod can be outdated."""
+
     keeps_its_size: ClassVar[bool] = False
     """Whether a change of its number of Pods is refused or ignored, once it is submitted."""
 
@@ -227,7 +234,7 @@ def is_active(pod: Pod) -> bool:
 
 def unfilled(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRole]:
     """What is left of `roles` beside `pods`. A Pod that shows no role takes the first free place."""
-    taken = Counter(_role_of(roles, pod) for pod in pods)
+    taken = Counter(role_index(roles, pod) for pod in pods)
     left = []
     for index, role in enumerate(roles):
         free = max(0, role.number - taken[index])
@@ -237,8 +244,8 @@ def unfilled(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRole]:
     return left
 
 
-def _role_of(roles: Sequence[PodRole], pod: Pod) -> int | None:
-    """The index of its role: by its labels, else by the last role in its name."""
+def role_index(roles: Sequence[PodRole], pod: Pod) -> int | None:
+    """Return the index of the role of `pod`: by its labels, else by the last role in its name."""
     if len(roles) == 1:
         return 0
     labels = set(pod.labels)

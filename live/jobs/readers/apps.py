@@ -120,9 +120,11 @@ class StatefulSetReader(ReplicaSetReader):
         fields(
             spec=fields(
                 "replicas podManagementPolicy",
+                updateStrategy=fields(rollingUpdate=fields("partition")),
                 template=Value.POD_TEMPLATE,
                 volumeClaimTemplates=fields(metadata=fields("", "name"), spec=_CLAIM),
-            )
+            ),
+            status=fields(names="updateRevision"),
         ),
     )
     controller = "statefulset-controller"
@@ -130,10 +132,20 @@ class StatefulSetReader(ReplicaSetReader):
     in_the_way = "its Pods that wait"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        is_parallel = sections_of(manifest)[1].text("podManagementPolicy") == "Parallel"
+        """Pods without devices are replicas of a service, if they start in order or keep data."""
+        _, spec, status = sections_of(manifest)
+        is_partial = spec.at("updateStrategy", "rollingUpdate").number("partition", 0) > 0
+        is_parallel = spec.text("podManagementPolicy") == "Parallel"
         order = None if is_parallel else _ORDERED_READY
         facts = super().facts(manifest)
-        return facts._replace(roles=(_with_claims(facts.roles[0], manifest["spec"]),), order=order)
+        roles = (_with_claims(facts.roles[0], manifest["spec"]),)
+        may_be_gang = _uses_devices(roles[0]) or (is_parallel and roles == facts.roles)
+        return facts._replace(
+            roles=roles,
+            order=order,
+            enough_to_work=None if may_be_gang else 1,
+            revision="" if is_partial else status.text("updateRevision"),
+        )
 
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
@@ -141,6 +153,16 @@ class StatefulSetReader(ReplicaSetReader):
         """What its Pods own does not count: each leader of a LeaderWorkerSet owns its workers."""
         below = {pod.key for child in children for pod in child.pods}
         return unfilled(facts.roles, [pod for pod in pods if is_active(pod) and pod.key not in below])
+
+
+def _uses_devices(role: PodRole) -> bool:
+    spec = Section(role.template or {}, role.path).at("spec")
+    sides = (
+        each.at("resources", side) for each in spec.each("containers") for side in ("requests", "limits")
+    )
+    return bool(spec.fields.get("resourceClaims")) or any(
+        "/" in name for each in sides for name in each.fields
+    )
 
 
 def _with_claims(role: PodRole, spec: Mapping[str, Any]) -> PodRole:

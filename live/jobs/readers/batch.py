@@ -68,6 +68,7 @@ class BatchJobReader(JobReader):
         if_managed="ready",
     )
     controller = "job-controller"
+    has_fixed_template = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

@@ -77,6 +77,7 @@ class LeaderWorkerSetReader(JobReader):
             (leader, worker),
             zero=spec.if_zero("replicas"),
             order=_order(Section(manifest)),
+            enough_to_work=1 + workers,
             operator_status=None if said is None else OperatorStatus(Progress.UNREADY, unready, said),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )

@@ -165,6 +165,7 @@ class RayClusterReader(JobReader):
             manager=spec.manager(_OPERATOR),
             is_autoscaled=bool(spec.if_true("enableInTreeAutoscaling")),
             unchecked=_unchecked(spec),
+            enough_to_work=_least_pods(spec),
         )
 
 
@@ -189,6 +190,7 @@ class RayServiceReader(GeneralReader):
             is_autoscaled=bool(cluster.if_true("enableInTreeAutoscaling")),
             makes={"RayCluster.ray.io": 1},
             unchecked=_unchecked(cluster),
+            enough_to_work=_least_pods(cluster),
         )
 
     def is_new(self, manifest: Mapping[str, Any]) -> bool:

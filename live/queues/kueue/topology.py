@@ -46,13 +46,20 @@ class TopologyRoom:
         freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
         return {name: sum(nodes.values()) for name, nodes in self._room(pods, flavor, freed).items()}
 
+    def domains_if_empty(self, pods: KueuePodSet, flavor: str) -> Counter[str]:
+        """Count how many of `pods` fit into each domain if no other Pod runs there."""
+        room: Counter[str] = Counter()
+        for node, domain, is_open in self._selected(pods, flavor):
+            room[domain] += _room_if_empty(node, pods) if is_open else 0
+        return room
+
     def nodes(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> Iterator[NodeRoom]:
         """The room for `pods` on each node of `flavor` that they select, on closed nodes too."""
         freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
-        asked = {**pods.requests, PODS: 1}.items()
         for node, domain, is_open in self._selected(pods, flavor):
-            if_empty = pods_that_fit((int(node.allocatable.get(each, 0)), amount) for each, amount in asked)
-            yield NodeRoom(node, domain, self._room_on(node, pods, freed), if_empty, not is_open)
+            yield NodeRoom(
+                node, domain, self._room_on(node, pods, freed), _room_if_empty(node, pods), not is_open
+            )
 
     def _freed(self, question: TopologyQuestion) -> _Freed:
         """Gives back what the Pods of absent Workloads use, and takes the room of those that lack Pods."""
@@ -140,6 +147,11 @@ class TopologyRoom:
             is_labelled = flavor.node_labels.items() <= node.labels.items()
             if is_labelled and all(each in node.labels for each in levels):
                 yield node
+
+
+def _room_if_empty(node: NodeFacts, pods: KueuePodSet) -> int:
+    asked = {**pods.requests, PODS: 1}.items()
+    return pods_that_fit((int(node.allocatable.get(each, 0)), amount) for each, amount in asked)
 
 
 def _is_ready(node: NodeFacts) -> bool:

@@ -5,27 +5,24 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
-from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.live.advising.unread_objects import unread_nodes
 from ganger.live.jobs.reader import JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.awaited.examined import standstills_among
-from ganger.queries.why.checks.controller.parts import metadata_of
+from ganger.queries.why.checks.program_logs import log_step
+from ganger.queries.why.checks.progress import stalled_us
 
-_PATIENCE_US: Final = 300 * SECOND
-_WHO_ACTS_NEXT: Final = {
-    "controller.waits": "its controller",
-    "controller.warns": "its controller",
-    "controller.notReady": "its controller",
-    "queue.notReleased": "the controller of its queue",
-    "scheduling.fits": "its scheduler",
-}
+_AWAIT_PROGRAM: Final = (
+    "controller.waits",
+    "controller.warns",
+    "controller.notReady",
+    "queue.notReleased",
+    "scheduling.fits",
+)
 """At these findings the job waits only for a program, which needs seconds if it is well."""
 
 
@@ -64,7 +61,7 @@ def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> 
 
 def _advice(case: Case, main: Finding) -> Iterator[Remedy]:
     """For a job without a remedy: the holder of its lock, or else that its program is overdue."""
-    if main.status is not Effect.WAITS or main.code not in _WHO_ACTS_NEXT:
+    if main.status is not Effect.WAITS or main.code not in _AWAIT_PROGRAM:
         return
     if holders := _lock_holders(case, main):
         stalled = standstills_among(case, [ref for (ref,) in holders])
@@ -73,15 +70,11 @@ def _advice(case: Case, main: Finding) -> Iterator[Remedy]:
         for each in stalled.values():
             if each.inquiry is not None:
                 yield replace(each.inquiry, phrase=("have the holder of the lock corrected: ", *each.clause))
-    elif (since := _last_progress(case, main)) and case.now - since > _PATIENCE_US:
-        top = case.job.parts[0] if case.job.parts else None
-        group = top.declared.kind.group if top and top.declared else ""
-        waited = f"ganger sees no progress for {duration(case.now - since)}"
-        yield Remedy(
-            kind="checkController",
-            phrase=(f"check that {_WHO_ACTS_NEXT[main.code]} runs, and read its log: {waited}",),
-            commands=(kubectl_on("describe", top.ref if top else case.ref, group=group),),
+    elif waited := stalled_us(case, main.said):
+        refusal = (
+            "; a webhook or policy may refuse its update of the Pods" if main.stage is Stage.QUEUE else ""
         )
+        yield log_step(case, main, after=f": ganger sees no progress for {duration(waited)}{refusal}")
 
 
 def _lock_holders(case: Case, finding: Finding) -> list[tuple[Ref]]:
@@ -103,16 +96,3 @@ def _locks_of(reader: JobReader, manifest: Mapping[str, Any]) -> tuple[str, ...]
     except ValueError:
         return ()  # the answer about that job says what is invalid
     return () if facts.has_ended else facts.locks
-
-
-def _last_progress(case: Case, finding: Finding) -> int:
-    """When the job was last created, admitted or given a Pod, or got its message; 0 if that is not known."""
-    stamps = [metadata_of(part).get("creationTimestamp") for part in case.job.parts]
-    if (queued := queued_workload(case)) is not None:
-        stamps.append(queued.condition("Admitted").get("lastTransitionTime"))
-    try:
-        times = [parse_rfc3339(each) for each in stamps if isinstance(each, str)]
-    except ValueError:
-        return 0
-    times += (max(pod.created_us, pod.started_us or 0) for pod in case.job.pods)
-    return max([*times, finding.said.since if finding.said else 0])

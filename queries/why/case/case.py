@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar, cast
 
 from ganger.domain.errors import Refused
 from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.findings.edits import Edit
+from ganger.domain.findings.edits import Edit, RecreateObjects
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
@@ -143,6 +143,8 @@ class Case:
         trial = self.trial()
         try:
             trial.edit(edits, at_once=True)
+            if any(isinstance(each, RecreateObjects) for each in edits):
+                trial.create_claims()
         except Refused:
             return None
         if self.ref.kind in SCHEDULED_KINDS and record_of(trial.state, self.ref.kind, self.ref.key) is None:

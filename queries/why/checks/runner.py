@@ -16,6 +16,7 @@ from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
+from ganger.queries.why.checks.outdated_pods import with_outdated_pods
 from ganger.queries.why.checks.queue.by_objects import passes_gang_queue
 from ganger.queries.why.checks.shared_checks import results_of
 from ganger.queries.why.checks.started import has_started
@@ -28,7 +29,9 @@ def findings_of(case: Case) -> list[Finding]:
     for check in chain.from_iterable(checks.values()):
         if check.is_last_resort and not any(finding.is_blocking for finding in found):
             found += check.run(case)
-    found = without_forbidden_commands(case.state, _without_useless_placement(found))
+    found = without_forbidden_commands(
+        case.state, with_outdated_pods(case, _without_useless_placement(found))
+    )
     unread = [finding for stage, some in checks.items() for finding in _not_read(case, stage, some)]
     if _depends_on_unread_pods(case, found):
         ahead = (replace(each, status=Effect.WOULD_BLOCK) for each in found if _is_ahead(each))

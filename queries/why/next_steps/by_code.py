@@ -6,26 +6,31 @@ A step here must be true for every finding with its code. It changes nothing by 
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.live.advising.missing_rights import ASK_A_SERVER, forbidden_resources
 from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.controller.operators import KUEUE, logs_of, operator_of, operator_pod
+from ganger.queries.why.checks.controller.operators import logs_of
 from ganger.queries.why.checks.controller.parts import failed_probe, look_at
+from ganger.queries.why.checks.program_logs import checking_program, log_step, program_of
+from ganger.queries.why.checks.progress import unless_settled
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
-_OF_KUEUE: Final = "if that lasts, check that Kueue runs, and read its log"
+_IN_LOG: Final = ""
+"""The step is to read the log of the program that acts next."""
 _VICTIMS: Final = "if the preempted Pods do not end, check their nodes and their finalizers"
 
 STEPS: Final[Mapping[str, str]] = {
     "controller.deleted": "submit the job again, if it is still needed",
     "controller.notReady": "find out why its Pods are not ready: check their readiness probes and their logs",
-    "controller.notResumed": _OF_KUEUE,
-    "queue.admissionCheck": "check that the controller of the AdmissionCheck runs, and read its log",
+    "controller.notResumed": _IN_LOG,
+    "queue.admissionCheck": "check that the controller of the AdmissionCheck runs; its log may tell more",
     "queue.finished": "submit the job again, if it is still needed",
-    "queue.hasQuota": _OF_KUEUE,
+    "queue.hasQuota": _IN_LOG,
     "queue.noFlavor": "give the Pods a selector and tolerations that suit a flavor, or use another queue",
     "queue.noReclaim": "add nodes, or ask for a larger quota for its Queue",
     "queue.overLimit": "ask for a higher limit, or make the job smaller",
@@ -42,28 +47,26 @@ STEPS: Final[Mapping[str, str]] = {
     "scheduling.missingClaim": "create the ResourceClaim or its template, or correct it",
     "scheduling.missingGroup": "create the missing group, or correct the references to groups",
     "scheduling.neededMember": "create that member or add a node that suits it, or lower its requests",
-    "scheduling.nodeComing": "if the node does not become ready, read the log of the autoscaler",
-    "scheduling.nodesChosen": "if that lasts, check that the provisioner or the driver runs",
+    "scheduling.nodesChosen": "check that the provisioner or the driver runs",
     "scheduling.plugin": "change what the plugin objects to, or the scheduler's configuration",
     "scheduling.ports": "use another host port or none, or add nodes",
     "scheduling.preemption": _VICTIMS,
     "scheduling.resourceClaims": "add devices that match its claims, or claim other devices",
     "scheduling.resources": _MORE_ROOM,
     "scheduling.room": "change the job or the nodes, so that all its Pods fit",
-    "scheduling.roomKept": "if the expected Pods do not appear, read the log of its controller",
+    "scheduling.roomKept": _IN_LOG,
     "scheduling.taints": "find out why the nodes are tainted, or add nodes without that taint",
     "scheduling.topology": "add nodes where the topology constraint needs them, or loosen the constraint",
     "scheduling.volumes": "give its Pods claims whose volumes they can use on a node with free capacity",
     "scheduling.wouldNotBind": "change its claims, or let ganger read what it lacks; or use kube-scheduler",
 }
 
-_OF_STAGES: Final[Mapping[Stage, str]] = {
-    Stage.CONTROLLER: "read its status, and the log of its controller",
-    Stage.QUEUE: "read the status of its queue, and the log of the queue's controller",
+_OTHER_STAGE_ACTS: Final = {"controller.notResumed": Stage.QUEUE, "scheduling.roomKept": Stage.CONTROLLER}
+"""The stage whose program has to act, if it is not that of the code."""
+
+_WITHOUT_LOG: Final[Mapping[Stage, str]] = {
     Stage.CREATION: "read its Events, and remove what makes the API server refuse its Pods",
-    Stage.SCHEDULING: "check that its scheduler runs, and read the scheduler's log",
-    Stage.BINDING: "read the Events of its Pods, and the log of its scheduler",
-    Stage.STARTUP: "read the Events of its Pods, and the log of the kubelet on their nodes",
+    Stage.STARTUP: "read the Events of its Pods, and check the kubelet on their nodes",
 }
 
 
@@ -71,19 +74,17 @@ def step_for(case: Case, finding: Finding) -> Remedy:
     """The step of the code, or else where to look at that stage."""
     if finding.stage is Stage.CONTROLLER and (probe := failed_probe(case)) and probe[1] == finding.said:
         pod = next(each for each in probe[0] if isinstance(each, Ref))
-        phrase = ("if the readiness probe of ", pod, " goes on failing, correct the probe or the image")
+        when = unless_settled(case, finding.said, "if it goes on failing, ")
+        phrase = (f"{when}correct the readiness probe of ", pod, ", or its image")
         return Remedy(kind="fixProbe", phrase=phrase, commands=(logs_of(pod),))
-    when = "if that lasts, " if finding.status is Effect.WAITS else ""
-    text = STEPS.get(finding.code)
-    if (program := _pod_with_log(case, finding)) is not None:
+    when = unless_settled(case, finding.said) if finding.status is Effect.WAITS else ""
+    if text := STEPS.get(finding.code):
         return Remedy(
-            kind="checkController", phrase=(f"{when}read the log of ", program), commands=(logs_of(program),)
+            kind="nextStep", phrase=(when + text if finding.code == "scheduling.nodesChosen" else text,)
         )
-    if text is not None:
-        return Remedy(kind="nextStep", phrase=(text,))
-    return Remedy(
-        kind="nextStep", phrase=(when, _OF_STAGES[finding.stage]), commands=_describing(case, finding)
-    )
+    if stage := _OTHER_STAGE_ACTS.get(finding.code):
+        return checking_program(case, program_of(case, stage), when)
+    return _where_to_look(case, finding, when)
 
 
 def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
@@ -96,22 +97,21 @@ def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
             else "ask again with the objects that were not read"
         )
     elif doubt.code in ("controller.managedElsewhere", "queue.sentElsewhere"):
-        text = "if the job was sent to another cluster, ask there; else read the log of its controller"
+        text = "if the job was sent to another cluster, ask there; else check that its controller runs"
     else:
-        return Remedy(kind="nextStep", phrase=(_OF_STAGES[doubt.stage],), commands=_describing(case, doubt))
+        return _where_to_look(case, doubt)
     return Remedy(kind="nextStep", phrase=(text,))
 
 
-def _pod_with_log(case: Case, finding: Finding) -> Ref | None:
-    if finding.code in STEPS:
-        return operator_pod(case, KUEUE) if STEPS[finding.code] == _OF_KUEUE else None
-    if finding.stage is Stage.CONTROLLER and case.job.parts:
-        return operator_pod(case, operator_of(case.job.parts[0]))
-    return None
+def _where_to_look(case: Case, finding: Finding, when: str = "") -> Remedy:
+    if (text := _WITHOUT_LOG.get(finding.stage)) is None:
+        step = log_step(case, finding, when)
+        return step if step.subjects else replace(step, kind="nextStep")
+    return Remedy(kind="nextStep", phrase=(when, text), commands=_describing(case, finding))
 
 
 def _describing(case: Case, finding: Finding) -> tuple[str, ...]:
-    if finding.stage in (Stage.CONTROLLER, Stage.CREATION) and case.job.parts:
+    if finding.stage is Stage.CREATION and case.job.parts:
         return look_at(case.job.parts[0]).commands
     own = {pod.subject for pod in case.job.pods}
     return tuple(kubectl_on("describe", each) for each in finding.objects[:1] if each.subject in own)

@@ -50,7 +50,10 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
         return remedy
     own = case.ref if case.record is None else job_of(case.cluster, case.state, case.record)
     by_job = _by_job(case, stopped)
-    if own in by_job or any(case.once(_protected).include(pods) for pods in _by_job(case, ended).values()):
+    if own in by_job or any(
+        case.once(_protected).include(pods, are_idle=remedy.stops_no_work)
+        for pods in _by_job(case, ended).values()
+    ):
         return None
     if any(has_preempted_it(case, pods) for pods in by_job.values()):
         if remedy.kind != "delete" or remedy.evicts or any(job.kind in SERVICES for job in by_job):

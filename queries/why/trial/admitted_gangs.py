@@ -136,6 +136,8 @@ def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
     """One Pod of a set, as an API server completes it. Raises BadRequest for a wrong type."""
     metadata = {"labels": pods["labels"], "name": "a", "namespace": "a"}
     pod = decode(Pod, POD, POD.version, {"metadata": metadata, "spec": pods["spec"]})
+    for container in pod.asked.containers or ():
+        container.name = container.name or "main"  # a PodGroup of Volcano gives only the requests of its Pods
     set_defaults(pod)
     return pod
 

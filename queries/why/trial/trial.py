@@ -117,6 +117,17 @@ class Trial:
         self._append(batch.payloads)
         return plain
 
+    def create_claims(self) -> None:
+        """Give Pods and PodGroups the ResourceClaims of their templates, as their controller would."""
+        from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
+        from ganger.worker.controllers.manager import ControllerManager
+
+        controllers = ControllerManager(self.state, [ClaimsFromTemplates])
+        while controllers.has_work:
+            controllers.act(self.state, batch := self.new_batch())
+            events = self._append(batch.payloads)
+            controllers.observe(self.state, events)
+
     def with_only(self, name: str) -> "Trial":
         """Try no entity but `name`, unless a later change wakes another one. Returns this Trial."""
         queue = self._own_state().queue

@@ -33,8 +33,8 @@ def test_every_code_gets_an_untested_step(status, tried):
 @pytest.mark.parametrize(
     ("code", "words"),
     [
-        ("scheduling.notJudged", "scheduler's log"),
-        ("scheduling.room", "scheduler's log"),
+        ("scheduling.notJudged", "kube-scheduler runs, and read its log"),
+        ("scheduling.room", "kube-scheduler runs, and read its log"),
         ("queue.notRead", "ask again"),
         ("queue.sentElsewhere", "other cluster"),
     ],

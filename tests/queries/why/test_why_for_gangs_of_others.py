@@ -351,7 +351,8 @@ def test_nothing_that_kueue_gates_is_to_be_let_go_by_hand(tmp_path: Path) -> Non
     with observed(tmp_path, recorded("kueue/pod-group-incomplete")[:14]) as cluster:
         for kind, name in (("podgroup", "ring"), ("pod", "ring-0")):
             told = why(cluster, kind_named(kind), f"default/{name}", budget=until(5))
-            assert [(each.kind, each.commands) for each in told.would_help] == [("nextStep", ())]
+            logs = ("kubectl logs deployment/kueue-controller-manager -n kueue-system",)
+            assert [(each.kind, each.commands) for each in told.would_help] == [("nextStep", logs)]
             assert told.hold is not None
             assert told.quorum is not None
             assert told.quorum.missing == ("1 Pod",)

@@ -88,4 +88,5 @@ def _remedies(stalled: Sequence[Standstill]) -> Iterator[Remedy]:
             edits=tuple(edit for each in deletions for edit in each.edits),
             subjects=tuple(subject for each in deletions for subject in each.subjects),
             commands=tuple(command for each in deletions for command in each.commands),
+            stops_no_work=all(each.stops_no_work for each in deletions),
         )

@@ -5,6 +5,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
+from msgspec import structs
+
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Finding, Outlook, Remedy, Stage
@@ -21,6 +23,7 @@ from ganger.live.reporters.kubelet import containers_in
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.kueue.stored import condition_of, has_finished, is_admitted, stored_workload
 from ganger.queries.why.checks.outlook import outlook_of
+from ganger.queries.why.checks.program_logs import KUEUE, checking_program
 from ganger.queries.why.checks.registry import checks_of
 from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
 from ganger.queries.why.checks.started import enough_run, runs
@@ -123,7 +126,7 @@ def _without_owner(case: Case) -> Standstill | None:
 
 def _left_over(case: Case, workload: Ref, clause: Phrase) -> Standstill:
     """Kueue cleans up such a Workload. It also has to remove its finalizer, or a deletion does not end."""
-    inquiry = Remedy(kind="checkController", phrase=("check that Kueue's controller runs, and read its log",))
+    inquiry = checking_program(case, KUEUE)
     if "deletionTimestamp" in (case.get(KUEUE_WORKLOAD, workload.name) or {})["metadata"]:
         return Standstill(case.ref, (*clause, "; its deletion waits for a finalizer"), None, inquiry)
     return Standstill(case.ref, clause, _deleting_workload(workload), inquiry)
@@ -239,24 +242,25 @@ def _time_limit(case: Case) -> str:
     return "its deadline" if any(part.facts and part.facts.deadline for part in case.job.parts) else ""
 
 
-def _deleting_job(case: Case) -> Remedy | None:
-    """None if the object of the job was not read."""
+def _deleting_job(case: Case, *, has_ended: bool = False) -> Remedy | None:
+    """None if the object of the job was not read. Only a job that `has_ended` is a leftover."""
     from ganger.queries.why.case.job_edits import deleting
 
     remedy = deleting([case.job], ending(case, [case.ref]))
-    return remedy if remedy.commands else None
+    return structs.replace(remedy, stops_no_work=has_ended) if remedy.commands else None
 
 
 def _deleting_pods(case: Case, pods: Sequence[Pod]) -> Remedy | None:
     """The job keeps its status and logs, unless a part such as a RayCluster would replace the Pods."""
     if not all(part.facts and part.facts.has_ended for part in case.job.parts) or _open_workload(case):
-        return _deleting_job(case)
+        return _deleting_job(case, has_ended=True)
     return Remedy(
         kind="delete",
         phrase=("delete ", *_names(pods)),
         edits=tuple(DeleteObject(POD.name, pod.key) for pod in pods),
         subjects=(case.ref.subject,),
         commands=(kubectl("delete", "pod", *(pod.name for pod in pods), namespace=case.ref.namespace),),
+        stops_no_work=True,
     )
 
 
@@ -267,6 +271,7 @@ def _deleting_workload(workload: Ref) -> Remedy:
         edits=(DeleteObject(KUEUE_WORKLOAD.name, workload.key),),
         subjects=(workload.subject,),
         commands=(kubectl_delete(workload, group=KUEUE_GROUP),),
+        stops_no_work=True,
     )
 
 

@@ -9,11 +9,14 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
+from ganger.live.jobs.operators import Operator
 from ganger.live.read_kinds.kai_binder import BIND_REQUEST
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.binder import bind_failure
@@ -22,6 +25,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kai_gangs import kai_gangs, last_start
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.queries.why.checks.program_logs import Program, checking_program
 
 _PATIENCE_US: Final = 60 * SECOND
 """A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""
@@ -86,12 +90,13 @@ def _created(request: Mapping[str, Any]) -> int:
 
 def _waits(case: Case, since: int, evidence: str) -> PodFault:
     is_late = bool(since) and case.now - since > _PATIENCE_US
-    remedy = "check that KAI's binder runs, and read its log"
+    check = checking_program(case, Program("KAI's binder", Operator("binder")))
+    check = replace(check, kind="startBinder", commands=check.commands if check.subjects else (_FIND_BINDER,))
     return PodFault(
         KaiBinder.codes[1],
         "got a node from KAI's scheduler, but no binding from its binder",
         ((f"{evidence}, and a binder that works answers within a minute",),),
-        advice("startBinder", remedy, _FIND_BINDER),
+        (check,),
         status=Effect.BLOCKS if is_late else Effect.WAITS,
         since=since,
     )

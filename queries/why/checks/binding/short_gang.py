@@ -11,6 +11,7 @@ from ganger.queries.why.case.absent_members import Shortfall, shortfall_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice
+from ganger.queries.why.checks.progress import unless_settled
 
 _SUMMARY: Final = ("its gang is below its minimum",)
 
@@ -53,7 +54,7 @@ def _lacks_members(case: Case, short: Shortfall) -> Finding:
     manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
     if any(owner_of(each["metadata"]) for each in manifests):
         status, why = Effect.WAITS, "no Pod of the gang is pending"
-        step = f"if that lasts, find out why its controllers do not create {missing}"
+        step = f"{unless_settled(case)}find out why its controllers do not create {missing}"
     else:
         status, why = Effect.BLOCKS, "its Pods have no controller that would replace a lost Pod"
         step = f"create {missing}"

@@ -14,6 +14,7 @@ from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts, metadata_of, top_facts
+from ganger.queries.why.checks.scheduling.stuck_holders import steps_for_stuck
 from ganger.queries.why.trial.overdue_pods import is_overdue
 
 
@@ -63,19 +64,22 @@ def _restarts(case: Case, part: JobPart) -> Finding:
         ("after the failure of ", part.ref, ", its Pods are created again when the old ones have ended")
     ]
     remedies: tuple[Remedy, ...] = ()
+    refs = [Ref.of(pod.subject) for pod in leaving]
+    stuck = [pod for pod in leaving if is_overdue(case.state, pod, case.now)]
     if leaving:
-        refs = [Ref.of(pod.subject) for pod in leaving]
         clauses.append(("still terminating: ", *few_of((ref,) for ref in refs)))
+    if stuck:
+        remedies = () if case.job.missing else steps_for_stuck(case.state, stuck)  # else that cause has them
+    elif leaving:
         phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
         remedies = (Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on("describe", refs[0]),)),)
-    is_stuck = any(is_overdue(case.state, pod, case.now) for pod in leaving)
     return Finding(
         code="controller.restarts",
-        status=Effect.BLOCKS if is_stuck else Effect.WAITS,
+        status=Effect.BLOCKS if stuck else Effect.WAITS,
         summary=("it restarts",),
         clauses=tuple(clauses),
         remedies=remedies,
-        results_from=() if is_stuck else (Stage.STARTUP,),
+        results_from=("scheduling.memberStuck",) if stuck else (Stage.STARTUP,),
     )
 
 

@@ -19,6 +19,7 @@ from ganger.queries.why.case.cron_runs import cron_runs, is_cron_job
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.operators import with_operator
 from ganger.queries.why.checks.controller.parts import going_parts, look_at, metadata_of, setting
+from ganger.queries.why.checks.program_logs import checking_program, program_of
 
 if TYPE_CHECKING:
     from ganger.live.jobs.cron_schedules import CronRuns
@@ -133,7 +134,7 @@ def _unexplained(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Fi
     ]
     if zone and not spec.get("timeZone"):
         clauses.append(("it has no timeZone, so ganger assumes that kube-controller-manager uses UTC",))
-    found = _finding(summary, (), look_at(top, "check that kube-controller-manager runs, and read its log"))
+    found = _finding(summary, (), checking_program(case, program_of(case, Stage.CONTROLLER)))
     if runs.deadline is not None:
         clauses.insert(1, (f"{_DEADLINE} is {runs.deadline}, so a run that is later than that is skipped",))
         may_recover = not runs.misses_more or spec.get("concurrencyPolicy") == "Forbid"

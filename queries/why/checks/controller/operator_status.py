@@ -11,6 +11,7 @@ from ganger.live.jobs.viewing import view_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import failed_probe, look_at, top_facts
+from ganger.queries.why.checks.progress import unless_settled
 from ganger.queries.why.checks.started import enough_run, runs
 
 
@@ -78,9 +79,8 @@ def _not_ready(case: Case, word: OperatorStatus) -> Finding:
     commands = (
         tuple(kubectl_on("describe", each) for each in probe[0] if isinstance(each, Ref)) if probe else ()
     )
-    remedy = Remedy(
-        kind="fixProbe", phrase=("if the probe goes on failing, correct it or the image",), commands=commands
-    )
+    when = unless_settled(case, probe and probe[1], "if the probe goes on failing, ")
+    remedy = Remedy(kind="fixProbe", phrase=(f"{when}correct the probe or the image",), commands=commands)
     return Finding(
         code="controller.notReady",
         status=Effect.WAITS,

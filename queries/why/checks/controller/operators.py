@@ -23,8 +23,7 @@ from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.started import failing_containers, runs
 
-KUEUE: Final = Operator("kueue-controller")
-_OF_KUBERNETES: Final = Operator("kube-controller-manager")
+OF_KUBERNETES: Final = Operator("kube-controller-manager")
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z][a-z]*")
 _IN_MANY_KINDS: Final = frozenset("app application cluster deployment job run service set".split())
 _BY_NAME: Final = ", which by its name is the operator of this kind, "
@@ -65,7 +64,7 @@ def is_operator_down(case: Case) -> bool:
 def lacks_operator(case: Case) -> bool:
     """Whether the operator of a custom kind seems to be absent, is down, or watches other namespaces."""
     operator = operator_of(case.job.parts[0])
-    if operator is _OF_KUBERNETES or is_like_pseudonym(case.ref.name) or not _knows_all_pods(case):
+    if operator is OF_KUBERNETES or is_like_pseudonym(case.ref.name) or not _knows_all_pods(case):
         return False
     found = _best_installation(case, operator)
     return found is None or found.ignores(case.ref.namespace) or is_operator_down(case)
@@ -100,7 +99,7 @@ def operator_of(part: JobPart) -> Operator:
     """The operator of an unknown kind is expected to have a word of that kind in its name."""
     if part.declared is not None:
         if "." not in part.declared.kind.group:
-            return _OF_KUBERNETES
+            return OF_KUBERNETES
         if part.ref.kind == "MPIJob" and (part.manifest or {}).get("apiVersion") == "kubeflow.org/v1":
             return Operator("(?:mpi|training)-operator")
         if known := OPERATORS.get(READER_OF[part.declared.name].controller):
@@ -130,7 +129,7 @@ def _best_pod(case: Case, found: _Installation) -> Pod:
 
 def _absent(case: Case, operator: Operator) -> _Diagnosis:
     top = case.job.parts[0]
-    if operator is _OF_KUBERNETES or top.declared is None:
+    if operator is OF_KUBERNETES or top.declared is None:
         return _Diagnosis()  # a managed cluster does not show its control plane
     if is_like_pseudonym(case.ref.name):
         return _Diagnosis([("ganger cannot tell whether its operator runs: the names seem to be redacted",)])
@@ -144,7 +143,7 @@ def _absent(case: Case, operator: Operator) -> _Diagnosis:
         clause = f"{name} seems not to be installed: no Pod has its name"
     else:
         clause = f"no Pod is named like {name}"
-    step = f"install {name}; if it runs under another name or outside the cluster, read its log"
+    step = f"install {name}; if it runs under another name or outside the cluster, its log may tell more"
     look = kubectl("get", "deployments", "-A")
     return _Diagnosis([(clause,)], [Remedy(kind="checkController", phrase=(step,), commands=(look,))])
 
@@ -152,7 +151,7 @@ def _absent(case: Case, operator: Operator) -> _Diagnosis:
 def _present(case: Case, operator: Operator, found: _Installation) -> _Diagnosis:
     clauses, remedies = _health(case, _best_pod(case, found)) if found.pods else _without_pods(case, found)
     place, ref = case.ref.namespace, found.ref
-    if operator is _OF_KUBERNETES:
+    if operator is OF_KUBERNETES:
         return _Diagnosis(clauses, remedies)
     if found.watched and found.ignores(place):
         names = f"{number_of(len(found.watched), 'namespace', 'namespaces')} {named(found.watched)}"

@@ -4,9 +4,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_on
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import number_of, of_its, so_many
 from ganger.live.advising.missing_rights import forbidden_resources
 from ganger.live.jobs.reader import JobPart, is_active
@@ -20,9 +19,12 @@ from ganger.queries.why.checks.controller.parts import (
     failed_probe,
     going_parts,
     is_suspended_by_queue,
+    look_at,
     queue_named,
     warnings_of,
 )
+from ganger.queries.why.checks.program_logs import KUEUE, checking_program, program_of, reading_program_log
+from ganger.queries.why.checks.progress import unless_settled
 
 
 class PodsNotMadeCheck(Check):
@@ -52,12 +54,6 @@ class PodsNotMadeCheck(Check):
         said, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
         roles = ", ".join(so_many(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else so_many(missing, "Pod")
-        named = Ref(top.declared.kind.name, top.ref.namespace, top.ref.name)
-        look = Remedy(
-            kind="checkController",
-            phrase=(f"check that {controller} runs, and read its log",),
-            commands=(kubectl_on("describe", named, group=top.declared.kind.group),),
-        )
         summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'does', 'do')} not exist",)
         not_made = (f"{controller} has not created {lacks}",)
         if (
@@ -65,7 +61,7 @@ class PodsNotMadeCheck(Check):
             and warned is not None
             and said.last >= max((pod.created_us for pod in job.pods), default=0)
         ):
-            heed = replace(look, kind="readWarning", phrase=("remove the cause that the warning names",))
+            heed = replace(look_at(top, "remove the cause that the warning names"), kind="readWarning")
             yield Finding(
                 code="controller.warns",
                 status=Effect.BLOCKS,
@@ -95,7 +91,7 @@ class PodsNotMadeCheck(Check):
             summary=summary,
             clauses=(not_made, *why),
             said=said,
-            remedies=(look,) if delay is None else (),
+            remedies=(checking_program(case, program_of(case, Stage.CONTROLLER)),) if delay is None else (),
         )
         if delay is None:
             found = with_operator(case, found)
@@ -135,17 +131,17 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
     waits: Phrase = ("it is suspended until Kueue admits it", f" through LocalQueue {queue}" if queue else "")
     remedies: tuple[Remedy, ...] = ()
     if is_admitted(case):
-        clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed it",)]
-        look = "if that lasts, read the log of Kueue's controller: a webhook may refuse its update of the job"
-        remedies = (Remedy(kind="checkController", phrase=(look,)),)
+        which = "it" if part is case.job.parts[0] else part.ref
+        clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed ", which)]
+        refusal = ": a webhook may refuse its update of the job"
+        remedies = (reading_program_log(case, KUEUE, unless_settled(case), refusal),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
     elif KUEUE_WORKLOAD.kind.resource in forbidden_resources(case.state):
         clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
     elif case.has_read(KUEUE_WORKLOAD):
         clauses = [waits, ("Kueue has created no Workload for it",)]
-        look = "if that lasts, check that Kueue's controller runs, and read its log"
-        remedies = (Remedy(kind="checkController", phrase=(look,)),)
+        remedies = (checking_program(case, KUEUE, unless_settled(case)),)
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [

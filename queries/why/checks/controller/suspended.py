@@ -6,12 +6,15 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, few_of
+from ganger.domain.kube.wording import number_of
 from ganger.live.jobs.manifests import dotted
 from ganger.live.jobs.reader import FieldPath, JobPart
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.stored import is_admitted
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.controller.parts import going_parts, is_general, is_suspended_by_queue, setting
+from ganger.queries.why.checks.progress import stalled_us
 
 
 class SuspendedCheck(Check):
@@ -27,9 +30,12 @@ class SuspendedCheck(Check):
                 others, suspended = suspended[1:], suspended[:1]  # its controller suspends and resumes those
             else:
                 del suspended[0]  # it only makes no more children
-        if not suspended or is_suspended_by_queue(case, suspended[0][0]):
+        if not suspended:
             return
         part, path = suspended[0]
+        is_queued = is_suspended_by_queue(case, part)
+        if is_queued and not _is_left_suspended(case, part):
+            return
         is_top = part is case.job.parts[0]
         names: Phrase = few_of((each.ref,) for each, _ in suspended)
         resumes = [setting("resume", (), each, at, old=True, new=False) for each, at in suspended]
@@ -38,11 +44,15 @@ class SuspendedCheck(Check):
         assert part.declared is not None
         can_be_queued = READER_OF[part.declared.name].can_be_queued
         can_test = case.job.wanted is not None or not is_general(part)  # else its Pods are not known
-        no_queue = [("no queue is known that would resume it",)] if can_be_queued else []
+        no_queue: list[Phrase] = [("no queue is known that would resume it",)] if can_be_queued else []
+        if is_queued:
+            no_queue = [("Kueue has admitted ", case.job.parts[0].ref, ", and resumes only that object")]
         yield Finding(
             code="controller.suspended" if is_top else "controller.childSuspended",
             status=Effect.BLOCKS,
-            summary=("it is suspended",) if is_top else ("a part of it is suspended",),
+            summary=("it is suspended",)
+            if is_top
+            else (*names, number_of(len(suspended), " is", " are"), " suspended"),
             clauses=((f"{dotted(path)} is true in ", *names), *no_queue),
             remedies=(
                 replace(
@@ -52,6 +62,13 @@ class SuspendedCheck(Check):
                 ),
             ),
         )
+
+
+def _is_left_suspended(case: Case, part: JobPart) -> bool:
+    """Return True if Kueue resumed the whole job long ago, and `part` has no Workload of its own."""
+    top = case.job.parts[0]
+    is_whole = part is not top and len(case.job.groups) == 1 and is_suspended_by_queue(case, top)
+    return is_whole and is_admitted(case) and bool(stalled_us(case))
 
 
 CHECK = SuspendedCheck()

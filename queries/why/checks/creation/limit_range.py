@@ -30,8 +30,9 @@ class OutsideLimitRange(TemplateCheck):
         for limit_range in case.objects(LIMIT_RANGE):
             ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
             for broken in broken_bounds(pods.spec, limit_range):
-                lift = _lift(ref, broken)
-                yield Objection(_clauses(ref, broken), (lift, resubmit(case, "within these bounds")))
+                yield Objection(
+                    _clauses(ref, broken), (resubmit(case, "within these bounds"), _lift(ref, broken))
+                )
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         if case.has_read(LIMIT_RANGE) and (knows_templates(case) or not any(case.objects(LIMIT_RANGE))):

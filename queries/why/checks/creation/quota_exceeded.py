@@ -21,7 +21,7 @@ from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.wording import so_many
 from ganger.live.creation.missing_pods import spare_of
@@ -59,6 +59,10 @@ class _QuotaGap(NamedTuple):
 
     def text(self, amount: int) -> str:
         return quantity_of(resource_of(self.name), amount)
+
+    @property
+    def enough(self) -> str:
+        return self.text(round_quota(resource_of(self.name), self.used + self.needed))
 
     @property
     def clause(self) -> Phrase:
@@ -280,10 +284,10 @@ def _used_by(case: Case, gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]
 
 
 def _raise(gaps: Sequence[_QuotaGap], rivals: QuotaRivals) -> Remedy:
-    """All quotas must let a Pod pass, so they are raised together, each to the least that is enough."""
+    """All quotas must let a Pod pass, so all are raised, each to the least round figure that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:
-        raised.setdefault(gap.quota, {})[gap.name] = gap.text(gap.used + gap.needed)
+        raised.setdefault(gap.quota, {})[gap.name] = gap.enough
 
     def edit(quota: Ref) -> ChangeObject:
         return ChangeObject(
@@ -301,7 +305,7 @@ def _raise(gaps: Sequence[_QuotaGap], rivals: QuotaRivals) -> Remedy:
         edits=() if rivals.is_cut_off else tuple(map(edit, raised)),
         subjects=tuple(quota.subject for quota in raised),
         before=only.text(only.hard) if only else None,
-        after=only.text(only.used + only.needed) if only else None,
+        after=only.enough if only else None,
         commands=tuple(kubectl_patch(quota, {"spec": {"hard": hard}}) for quota, hard in raised.items()),
     )
 

@@ -175,6 +175,7 @@ class GangQueueCheck(Check):
                 commands=tuple(
                     kubectl_delete(each, group=self.reader.group_kind.kind.group) for each in refs
                 ),
+                stops_no_work=True,
             )
 
     @abstractmethod

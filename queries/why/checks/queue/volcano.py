@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, with_requests_of
 from ganger.domain.quota.volcano import (
@@ -159,7 +159,8 @@ def _as_submitted_again(case: Case, gang: QueuedGang) -> QueuedGang:
 
 
 def _raised(over: Overrun) -> Remedy:
-    before, after = (quantity_of(over.resource, each) for each in (over.limit, over.used + over.asked))
+    enough = round_quota(over.resource, over.used + over.asked)
+    before, after = (quantity_of(over.resource, each) for each in (over.limit, enough))
     return raise_of(
         VOLCANO_QUEUES.queue_kind, over.queue, ("spec", "capability", over.resource), before, after
     )

@@ -8,6 +8,7 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
+from ganger.live.jobs.operators import Operator
 from ganger.live.read_kinds.events import events_about
 from ganger.live.reporters import cluster_autoscaler, karpenter
 from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
@@ -15,6 +16,7 @@ from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.node_health import is_ready
 from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.queries.why.checks.program_logs import Program, reading_program_log
 
 _PATIENCE_US: Final = 900 * SECOND
 """After this time, both autoscalers give up a node that has not registered."""
@@ -34,11 +36,13 @@ class Autoscaler(Check):
         if answer.coming:
             late = ("the node is overdue: it has not come within 15 minutes",)
             is_late = case.now - said.last > _PATIENCE_US
+            program = Program(who, Operator(who.lower().replace(" ", "-")))
+            wait = advice("wait", "wait until the new node is ready")
             return PodFault(
                 self.codes[0],
                 "must wait for a new node",
                 ((f"{who} {answer.coming}",), *([late] if is_late else [])),
-                advice("wait", f"read the log of {who}" if is_late else "wait until the new node is ready"),
+                (reading_program_log(case, program),) if is_late else wait,
                 said,
                 Effect.WAITS,
             )

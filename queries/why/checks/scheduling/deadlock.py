@@ -1,7 +1,7 @@
 """Half-started jobs, each of which uses what another of them needs.
 
-The test is that of the banker's algorithm. Whatever is not half-started is taken to end some day. So is each
-job that could then get all its Pods. The jobs that are left can never complete.
+The test is that of the banker's algorithm. Whatever is neither half-started nor a service is taken to end
+some day. So is each job that could then get all its Pods. The jobs that are left can never complete.
 """
 
 from collections.abc import Iterator, Sequence
@@ -19,6 +19,7 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.live.jobs.per_state import once_per_state
+from ganger.live.jobs.reader import Progress, is_active
 from ganger.live.jobs.view import JobView
 from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
@@ -27,9 +28,12 @@ from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.pod_faults import advice, pods_needed
 from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.queries.why.checks.scheduling.placement_words import pending_of_one_role
 
-_SERVICES: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet")
+_SERVICES: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
 """The Pods of these kinds do not wait for each other."""
+_OF_DAEMON_SET: Final = "pod-template-generation"
+"""The label that a DaemonSet gives to its Pods."""
 
 
 class Deadlock(Check):
@@ -42,8 +46,11 @@ class Deadlock(Check):
         own = {pod.key for pod in job.pods}
         begun = _half_started(case.state, case)
         others = [each for each in begun if own.isdisjoint(pod.key for pod in each.pods)]
+        if not others:
+            return
         room = FreeRoom(case.state, is_empty=True)
-        stuck = _never_complete(room, [job, *others]) if others else []
+        room.take(pod for pod in _pods_that_stay(case.state, case) if pod.key not in own)
+        stuck = _never_complete(room, [job, *others])
         if not stuck or stuck[0] is not job or any(answer.coming for _, answer in scale_up_answers(case)):
             return
         rivals = [
@@ -56,18 +63,19 @@ class Deadlock(Check):
         requested = sorted(
             {name for pod in job.pending for name, _ in pod.spec.shape.requests}, key=scarce_first
         )
-        resource = next((name for name in requested if room.places(job.pending, name) < _lacks(job)), PODS)
+        resource = next((name for name in requested if room.places(_awaited(job), name) < _lacks(job)), PODS)
         names = few_of((each.ref,) for each in rivals)
         held, theirs = (
             _amount(resource, job.bound),
             _amount(resource, [pod for each in rivals for pod in each.bound]),
         )
+        lacking = pending_of_one_role(case, _lacks(job)) or so_many(_lacks(job), "more Pod")
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
             summary=("it is in a deadlock with ", *names),
             clauses=(
-                (f"it uses {held} {resource}, and needs room for {so_many(_lacks(job), 'more Pod')}",),
+                (f"it uses {held} {resource}, and needs room for {lacking}",),
                 (
                     *names,
                     f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either",
@@ -82,13 +90,41 @@ class Deadlock(Check):
         )
 
 
+def _deferred(job: JobView) -> int:
+    """Count the missing Pods that their controller creates only when other Pods are ready."""
+    later = {name for part in job.parts if part.facts and part.facts.order for name in part.facts.order.later}
+    return sum(role.number for role in job.missing if role.name in later)
+
+
+def _awaited(job: JobView) -> list[Pod]:
+    """Return the pending Pods. In a job with one role, these also stand for the deferred Pods."""
+    facts = job.parts[0].facts if job.parts else None
+    return [*job.pending, *job.pending[:1] * (_deferred(job) if facts and len(facts.roles) == 1 else 0)]
+
+
 def _lacks(job: JobView) -> int:
-    return (pods_needed(job) or len(job.bound) + len(job.pending)) - len(job.bound)
+    """Count the awaited Pods that the job needs."""
+    lacking = (pods_needed(job) or len(job.bound) + len(job.pending)) - len(job.bound)
+    awaited = len(_awaited(job))
+    return min(lacking, awaited) if lacking <= len(job.pending) + _deferred(job) else lacking
+
+
+def _may_work(job: JobView) -> bool:
+    """Return True if the running Pods may do work without the others."""
+    if (facts := job.parts[0].facts if job.parts else None) is None:
+        return job.ref.kind == "StatefulSet"
+    running = sum(pod.phase == "Running" for pod in job.bound)
+    return facts.says(Progress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
 
 
 def _is_half_started(job: JobView) -> bool:
     """A Pod that has succeeded shows that the Pods of its job can end alone."""
-    if job.ref.kind in _SERVICES or not job.bound or not 0 < _lacks(job) <= len(job.pending):
+    if (
+        job.ref.kind in _SERVICES
+        or not job.bound
+        or not 0 < _lacks(job) <= len(_awaited(job))
+        or _may_work(job)
+    ):
         return False
     return not any(
         pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)
@@ -105,8 +141,20 @@ def _half_started(state: State, case: Case) -> list[JobView]:
     return list(filter(_is_half_started, views))
 
 
+@once_per_state
+def _pods_that_stay(state: State, case: Case) -> list[Pod]:
+    """Return the bound Pods of services and DaemonSets, except those of half-started jobs."""
+    begun = {pod.key for job in _half_started(state, case) for pod in job.bound}
+    return [
+        pod
+        for pod in state.pods.values()
+        if pod.node and is_active(pod) and pod.key not in begun
+        if pod.service or any(name == _OF_DAEMON_SET for name, _ in pod.labels)
+    ]
+
+
 def _can_complete(room: FreeRoom, job: JobView) -> bool:
-    return room.places(job.pending) >= _lacks(job)
+    return room.places(_awaited(job)) >= _lacks(job)
 
 
 def _never_complete(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
@@ -124,7 +172,7 @@ def _is_blocked_by(room: FreeRoom, job: JobView, holder: JobView) -> bool:
     """Whether `holder` has, on a node that `job` could use, a resource that `job` is short of."""
     nodes = {node for pod in {pod.spec: pod for pod in job.pending}.values() for node in room.nodes_for(pod)}
     wanted = {name for pod in job.pending for name, _ in pod.spec.shape.requests}
-    short = {name for name in wanted if room.places(job.pending, name) < _lacks(job)} or wanted
+    short = {name for name in wanted if room.places(_awaited(job), name) < _lacks(job)} or wanted
     return any(pod.node in nodes and any(map(pod.spec.shape.requested, short)) for pod in holder.bound)
 
 
@@ -163,7 +211,10 @@ def _amount(resource: str, pods: Sequence[Pod]) -> str:
 def _deletion(victims: Sequence[JobView]) -> Remedy:
     unread = (job for job in victims if not job.parts or job.parts[0].manifest is None)
     remedy = deleting(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
-    return structs.replace(remedy, phrase=(*remedy.phrase, ", and submit again when this job has ended"))
+    then = ", and submit again when this job has ended"
+    if any(job.ref.kind == "StatefulSet" for job in victims):  # it may also be a service with lone replicas
+        then = ", if its Pods do no work without the missing ones"
+    return structs.replace(remedy, phrase=(*remedy.phrase, then), stops_no_work=True)
 
 
 CHECK = Deadlock()

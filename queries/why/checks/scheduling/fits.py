@@ -3,17 +3,22 @@
 from collections.abc import Iterator
 
 from ganger.domain.explaining.figures import FITS_NOW, CauseKind
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.domain.kube.wording import named
+from ganger.domain.state.conditions import SCHEDULER_ERROR, was_refused
+from ganger.domain.state.objects import Pod
 from ganger.live.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
 from ganger.live.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
 from ganger.live.advising.unread_objects import unread_nodes
+from ganger.live.reporters.binder import bind_failure
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.dry_run import Doubt
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.program_logs import program_of, reading_program_log
+from ganger.queries.why.checks.progress import stalled_us, unless_settled
 from ganger.queries.why.checks.queue.by_objects import is_blocked_by_gang_queue
 from ganger.queries.why.checks.scheduling.placement_words import its_pods
 
@@ -25,6 +30,7 @@ class FitsOrNotJudged(Check):
         "scheduling.nodesChosen",
         "scheduling.notJudged",
         "scheduling.neededMember",
+        "scheduling.error",
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -65,6 +71,12 @@ def _fits(case: Case, unit: SchedulingUnit) -> Finding:
     if len(unit.pods) == 1 < number and (places := unit.dry_run.opinion.decision.bindings):
         room = f"the first Pod fits on {places[0].node}"
     code, summary, clauses = "fits", its_pods(case, number, "is not bound yet", "are not bound yet"), [room]
+    if (
+        (said := unit.reported.said)
+        and said.reason == SCHEDULER_ERROR
+        and not any(_failed_to_bind(pod) for pod in unit.pods)
+    ):
+        return _scheduler_fails(case, said, room)
     if awaited := unit.dry_run.opinion.awaited:
         code, clauses, agrees = "nodesChosen", [f"{room}, but {awaited}"], agrees or None
     elif (doubt := _doubt_of_room(unit, room)) is not None:
@@ -82,6 +94,23 @@ def _fits(case: Case, unit: SchedulingUnit) -> Finding:
         clauses=tuple((each,) for each in clauses),
         said=unit.reported.said,
         agrees=agrees,
+    )
+
+
+def _failed_to_bind(pod: Pod) -> bool:
+    return bool(pod.condition and bind_failure(pod.condition.message, is_known=was_refused(pod)))
+
+
+def _scheduler_fails(case: Case, said: Quoted, room: str) -> Finding:
+    """Return the finding for an error of the scheduler. It tries again, so a new error may pass."""
+    log = reading_program_log(case, program_of(case, Stage.SCHEDULING), unless_settled(case, said))
+    return Finding(
+        code="scheduling.error",
+        status=Effect.BLOCKS if stalled_us(case, said) else Effect.WAITS,
+        summary=its_pods(case, len(case.job.pending), "cannot be scheduled", "cannot be scheduled"),
+        clauses=(("its scheduler runs, but its attempt ends with an error",), (f"there is room: {room}",)),
+        said=said,
+        remedies=(log,),
     )
 
 

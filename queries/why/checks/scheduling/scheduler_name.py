@@ -23,6 +23,7 @@ from ganger.queries.why.checks.binding.kai_binder import is_with_binder
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.node_health import is_running, reading_log
 from ganger.queries.why.checks.pod_faults import advice
+from ganger.queries.why.checks.program_logs import checking_program, scheduler_called
 from ganger.queries.why.checks.queue.by_objects import is_blocked_by_gang_queue
 from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
 
@@ -106,12 +107,12 @@ def _signs_of_life(case: Case, name: str) -> Iterator[Phrase]:
 def _installed(case: Case, name: str, found: Finding, signs: Sequence[Phrase]) -> Finding:
     """`found` without the guess that the scheduler is absent."""
     pod, yet = _pod_of(case, name), " yet" if found.status is Effect.WAITS else ""
-    check = advice("startScheduler", f"check that the scheduler {name} runs, and read its log")
+    check = replace(checking_program(case, scheduler_called(name)), kind="startScheduler")
     return replace(
         found,
         summary=(f"its scheduler {name} has not answered{yet}",),
         clauses=(found.clauses[0], *signs),
-        remedies=check if pod is None else (reading_log(pod),),
+        remedies=(check if pod is None else reading_log(pod),),
     )
 
 

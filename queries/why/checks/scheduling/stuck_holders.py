@@ -24,6 +24,7 @@ from ganger.queries.why.checks.scheduling.kept_off import avoided_by
 from ganger.queries.why.trial.overdue_pods import is_overdue
 
 _OF_NODES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
+_IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its machine is certainly shut down"
 _BACK: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
 
 
@@ -77,7 +78,7 @@ def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
         return (Remedy(kind="checkPod", phrase=phrase),)
     look = f"check the kubelet and the container runtime of {named(nodes)}"
     if all(is_unreachable(state, node) for node in nodes):
-        look = f"bring {named(nodes)} back; delete a Node only once its machine is certainly shut down"
+        look = f"bring {named(nodes)} back; {_IF_SHUT_DOWN}"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
     return advice("repairNode", look, *commands)
 

@@ -189,9 +189,11 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     objects = objects_of("topology-rack-too-small")
     namespace = json.loads((NAMED / "topology-rack-too-small" / "truth.json").read_text())["namespace"]
     add_earlier_workload(objects, "first")
-    node = next(each["metadata"]["name"] for each in objects if each["kind"] == "Node")
+    node = next(each for each in objects if each["kind"] == "Node")
+    has = node["status"]["allocatable"]
+    has["nvidia.com/gpu"] = str(2 * int(has["nvidia.com/gpu"]))  # its rack has room once the user has ended
     user = pod("user-0", batch_job("user"))
-    user["spec"] = spec_of({"nvidia.com/gpu": "1"}) | {"nodeName": node}
+    user["spec"] = spec_of({"nvidia.com/gpu": "1"}) | {"nodeName": node["metadata"]["name"]}
     main = answer([*objects, batch_job("user"), user], f"Job/{namespace}/train").findings[0]
     assert main.code == "queue.topology"
     assert re.search(r"1 job ahead of it in the queue needs .*: Workload first", main.text)

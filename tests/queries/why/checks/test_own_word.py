@@ -126,7 +126,9 @@ def test_a_pod_beyond_its_grace_period_blocks_the_restart():
     next(each for each in objects if each["kind"] == "Node")["metadata"]["creationTimestamp"] = (
         "2026-12-26T04:00:00Z"
     )
-    assert codes(answer(objects, subject))[0] == ("controller.restarts", "blocks")
+    found = codes(answer(objects, subject))
+    assert found[0] == ("scheduling.memberStuck", "blocks")
+    assert ("controller.restarts", "blocks") in found
     job["status"]["restarts"] = job["spec"]["failurePolicy"]["maxRestarts"]
     assert "controller.childFailed" in dict(codes(answer(objects, subject)))
 

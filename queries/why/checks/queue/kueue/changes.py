@@ -11,7 +11,7 @@ from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manif
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode
 from ganger.live.jobs.reader import FieldPath
@@ -85,8 +85,9 @@ def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair
     for pair, amount in more.items():
         quota, resource = queued.tree.quota(node, pair), pair.resource
         old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
-        fields.append((("spec", *paths[pair], field), quantity_of(resource, old + amount)))
-        step = f"from {readable(resource, old)} to {readable(resource, old + amount)} {resource}"
+        new = round_quota(resource, old + amount)
+        fields.append((("spec", *paths[pair], field), quantity_of(resource, new)))
+        step = f"from {readable(resource, old)} to {readable(resource, new)} {resource}"
         steps.setdefault(pair.flavor, []).append(step)
     amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
     phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)

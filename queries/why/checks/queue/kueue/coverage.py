@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.objects import total_request
 from ganger.live.read_kinds.policies import LIMIT_RANGE
@@ -22,7 +22,7 @@ class QueueCoverageCheck(Check):
         queued = queued_workload(case)
         if queued is None or (queue := queued.queue) is None or not (names := queued.admission.uncovered):
             return
-        needs = {name: total_request(queued.workload.pod_sets, name) for name in names}
+        needs = {name: round_quota(name, total_request(queued.workload.pod_sets, name)) for name in names}
         clauses: list[Phrase] = [
             (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
         ]

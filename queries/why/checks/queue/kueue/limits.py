@@ -5,11 +5,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import named, number_of
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
 from ganger.queries.why.case.case import Case
@@ -17,6 +17,7 @@ from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.awaited.kueue_users import with_quota_users
 from ganger.queries.why.checks.check import Check
+from ganger.queries.why.checks.queue.kueue.changes import raising
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
 from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
 from ganger.queries.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
@@ -51,9 +52,11 @@ class QueueLimitsCheck(Check):
             clauses[1:1] = jobs_ahead(queued, queue)  # a short answer cuts the last clauses
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
         clauses += filter(None, (_shared_why_kept(queued, queue, each) for each in rules))
-        remedies: Sequence[Remedy] = (
-            list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else ()
-        )
+        remedies = list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
+        if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
+            clauses[:0] = _why_no_reclaim(queued, queue, borrowed)
+            if queued.wants_remedies:
+                remedies.insert(0, raising(queued, queue.node, "nominalQuota", borrowed))
         short_flavors = list(filter(None, map(shortages, failed)))
         found_short = kueue_finding(
             queued,
@@ -68,6 +71,44 @@ class QueueLimitsCheck(Check):
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
         never = is_plain and bool(short_flavors) and not found_short.is_used_by_others
         yield with_quota_users(queued, queue, replace(found_short, never=never))
+
+
+def _borrowing_that_forbids_reclaim(
+    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
+) -> dict[Pair, int]:
+    """Return how much the job must borrow of each pair, if some of what it lacks is its queue's own quota.
+
+    Kueue takes back lent quota only for a job that borrows nothing, not even another resource.
+    """
+    if not any(each.rule == "mustBorrow" for each in rules):
+        return {}
+    tree, grades = queued.tree, queued.admission.grades
+    for failed in queued.failed_grades:
+        asked = [each for grade in grades if grade.chosen or grade is failed for each in grade.resources]
+        beyond = {  # a later pod set's request includes those of the earlier pod sets
+            pair: tree.used(queue.node, pair) + request - tree.nominal(queue.node, pair)
+            for pair, request in sorted((each.pair, each.request) for each in asked)
+        }
+        if any(beyond[each.pair] <= 0 for each in shortages(failed)):
+            return {pair: amount for pair, amount in beyond.items() if amount > 0}
+    return {}
+
+
+def _why_no_reclaim(
+    queued: QueuedWorkload, queue: ClusterQueue, borrowed: dict[Pair, int]
+) -> Iterator[Phrase]:
+    yield (
+        f"it may not take back lent quota, since it must borrow {named(each.resource for each in borrowed)}:",
+    )
+    for pair, more in borrowed.items():
+        name, used, nominal = (
+            pair.resource,
+            queued.tree.used(queue.node, pair),
+            queued.tree.nominal(queue.node, pair),
+        )
+        needs = f"it needs {readable(name, nominal + more - used)} {name}"
+        in_use = f", of which {readable(name, used)} are in use" if used else ""
+        yield (f"{needs}, and the nominalQuota is {readable(name, nominal)}{in_use}",)
 
 
 def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:

@@ -1,12 +1,19 @@
-"""The quota is there, but Kueue finds no topology domain with room for the Pods."""
+"""Kueue finds no topology domain with room for the Pods: not now, or not even if the nodes were empty."""
 
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 
-from ganger.domain.findings.finding import Finding
+from msgspec.structs import replace
+
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
+from ganger.domain.quota.objects import KueuePodSet
+from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
 from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
@@ -16,39 +23,116 @@ class QueueTopologyCheck(Check):
     codes = ("queue.topology",)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (queued := queued_workload(case)) is None or not queued.admission.no_topology:
+        if (queued := queued_workload(case)) is None:
             return
-        from ganger.queries.why.case.job_size import fewer_pods
-        from ganger.queries.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+        found = queued.admission
+        if found.outcome != "waits" or found.stops or found.uncovered:
+            return
+        too_large = (_never_fits(queued, pods) for pods in queued.workload.pod_sets)
+        if never := next(filter(None, too_large), None):
+            yield never
+        elif found.no_topology:
+            yield _lacks_room(queued)
 
-        sets = {each.name: each for each in queued.workload.pod_sets}
-        clauses: list[Phrase] = []
-        remedies = []
-        for chosen in queued.admission.grades:
-            if not chosen.chosen or queued.objects.flavors[chosen.flavor].topology is None:
-                continue
-            pods, flavor = sets[chosen.pod_set], chosen.flavor
-            domains = queued.room.domains(queued.workload, pods, flavor)
-            best = max(sorted(domains), key=domains.__getitem__, default="")
-            if (room := domains.get(best, 0)) >= pods.count:
-                continue
-            level = pods.required_topology
-            where = f"{level}={best}" if level and best else f"flavor {flavor}"
-            if level:
-                clauses.append(
-                    (f"pod set {pods.name} requires one {level} for its {so_many(pods.count, 'Pod')}",)
-                )
-            clauses.append((f"there is room for at most {room} of {pods.count}, in {where}",))
-            closed, reopening = about_closed_nodes(queued, pods, flavor)
-            clauses += closed
-            remedies += reopening
-            if len(sets) == 1 and (smaller := fewer_pods(case, by=pods.count - room)):
-                remedies.append(smaller)
-        together = ("its pod sets do not fit together into the topology of their flavors",)
-        clauses = clauses or [together]
-        if queued.wants_remedies and queued.queue is not None:
-            clauses += jobs_ahead(queued, queued.queue)
-        yield kueue_finding(queued, "topology", clauses, remedies, is_used_by_others=True)
+
+def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
+    """Return the finding that `pods` exceed each domain of each flavor. More quota would not help either."""
+    level, groups = pods.required_topology, queued.queue.groups if queued.queue else ()
+    if not (level or queued.admission.no_topology):
+        return None
+    out = {each.flavor for each in queued.admission.grades if each.pod_set == pods.name and each.out}
+    names = [name for each in groups if pods.requests.keys() & each.resources for name in each.flavors]
+    rooms = {
+        name: _domains_if_empty(queued, pods, name)
+        for name in names
+        if name not in out and queued.objects.flavors[name].topology
+    }
+    largest = {name: max(room.values(), default=0) for name, room in rooms.items()}
+    flavor = max(largest, key=largest.__getitem__, default=None)
+    if flavor is None or largest[flavor] >= (pods.min_count or pods.count):
+        return None
+    if not queued.admission.no_topology and (not rooms[flavor] or (queued.queue and queued.queue.checks)):
+        return None  # an autoscaler may add nodes once the job has quota
+    if not level and out.union(rooms) != set(names):
+        return None  # a flavor without a topology may take them
+    from ganger.queries.why.case.job_size import fewer_pods
+    from ganger.queries.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+
+    where = f"the largest {level}" if level else f"flavor {flavor}"
+    closed, remedies = about_closed_nodes(queued, pods, flavor)
+    limit = f"{where} has room for at most {largest[flavor]} of {pods.count}, even without other Pods"
+    if level and rooms[flavor].total() >= pods.count:
+        remedies.append(_preferring(queued, [pods]))
+    if len(queued.workload.pod_sets) == 1:
+        remedies += filter(None, [fewer_pods(queued.case, by=pods.count - largest[flavor])])
+    if not remedies:
+        larger = f"add nodes to flavor {flavor} that suit its Pods, or make the job smaller"
+        remedies.append(Remedy(kind="nextStep", phrase=(larger,)))
+    clauses = [*_requirement(pods), (limit,), *closed]
+    return replace(kueue_finding(queued, "topology", clauses, remedies), never=True)
+
+
+def _domains_if_empty(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
+    alike = _domains_if_empty, repr(pods), flavor
+    return queued.case.once_for_all(lambda _: queued.room.domains_if_empty(pods, flavor), alike)
+
+
+def _lacks_room(queued: QueuedWorkload) -> Finding:
+    from ganger.queries.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+
+    sets = {each.name: each for each in queued.workload.pod_sets}
+    clauses: list[Phrase] = []
+    remedies: list[Remedy] = []
+    for chosen in queued.admission.grades:
+        if not chosen.chosen or queued.objects.flavors[chosen.flavor].topology is None:
+            continue
+        pods, flavor = sets[chosen.pod_set], chosen.flavor
+        domains = queued.room.domains(queued.workload, pods, flavor)
+        best = max(sorted(domains), key=domains.__getitem__, default="")
+        if (room := domains.get(best, 0)) >= pods.count:
+            continue
+        where = f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
+        closed, reopening = about_closed_nodes(queued, pods, flavor)
+        clauses += [*_requirement(pods), (f"there is room for at most {room} of {pods.count}, in {where}",)]
+        clauses += closed
+        remedies += reopening
+    clauses = clauses or [("its pod sets do not fit together into the topology of their flavors",)]
+    if queued.wants_remedies and queued.queue is not None:
+        clauses += jobs_ahead(queued, queued.queue)
+        if required := [each for each in sets.values() if each.required_topology]:
+            remedies.append(_preferring(queued, required))
+    return kueue_finding(queued, "topology", clauses, remedies, is_used_by_others=True)
+
+
+def _requirement(pods: KueuePodSet) -> Iterator[Phrase]:
+    if level := pods.required_topology:
+        yield (f"pod set {pods.name} requires one {level} for its {so_many(pods.count, 'Pod')}",)
+
+
+def _preferring(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
+    """Return the remedy to prefer the topology that `sets` require. It has edits if a template says that."""
+    from ganger.queries.why.case.job_edits import in_templates
+
+    def prefer(template: Manifest) -> None:
+        annotations = template["metadata"]["annotations"]
+        annotations[PREFERRED_TOPOLOGY] = annotations.pop(REQUIRED_TOPOLOGY)
+
+    top, names = queued.top, {each.name for each in sets}
+    paths = [
+        role.path
+        for role in (top.facts.roles if top and top.facts and not queued.case.job.pods else ())
+        if role.name.lower() in names
+        if REQUIRED_TOPOLOGY in (((role.template or {}).get("metadata") or {}).get("annotations") or ())
+    ]
+    ref = top.ref if top else queued.case.ref
+    return Remedy(
+        kind="changeTemplate",
+        phrase=("submit ", ref, f" with {PREFERRED_TOPOLOGY} instead of the required topology"),
+        edits=in_templates(top, paths, prefer) if top else (),
+        subjects=(ref.subject,),
+        before=REQUIRED_TOPOLOGY,
+        after=PREFERRED_TOPOLOGY,
+    )
 
 
 CHECK = QueueTopologyCheck()

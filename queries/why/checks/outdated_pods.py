@@ -1,0 +1,128 @@
+"""Pods that differ from the template of their controller, so that new Pods may start where these do not.
+
+Webhooks and queues add to a Pod, and would do so again. So a Pod is outdated only if it contradicts its
+template, lacks a toleration of it, or has an earlier revision than its StatefulSet.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.wording import number_of
+from ganger.domain.state.objects import Pod
+from ganger.live.jobs.manifests import Section
+from ganger.live.jobs.owners import Maker
+from ganger.live.jobs.reader import JobPart, is_active, role_index
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.started import runs
+
+_REVISION: Final = "controller-revision-hash"
+_MOST_PODS: Final = 20
+"""A command names at most so many Pods."""
+
+
+def with_outdated_pods(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+    """Give the first cause of scheduling or startup the remedy to delete its outdated Pods, as its first."""
+    if not case.level or case.shared is not None or case.forked_at is not None:
+        return findings
+    owners = {each.uid: each for each in case.job.parts if _can_get_new_template(each)}
+    causes = (each for each in findings if each.stage in (Stage.SCHEDULING, Stage.STARTUP))
+    cause = next((each for each in causes if each.is_blocking and each.needs_change), None)
+    if not owners or cause is None:
+        return findings
+    is_placed = cause.stage is Stage.STARTUP
+    stuck = [pod for pod in case.job.bound if not runs(case, pod)] if is_placed else case.job.pending
+    outdated = dict(_outdated(case, owners, list(filter(is_active, stuck)), is_placed=is_placed))
+    if not outdated:
+        return findings
+    pods = list(outdated)
+    names = few_of((each,) for each in pods)
+    differ = number_of(len(pods), "differs from its template", "differ from their template")
+    delete = kubectl("delete", "pod", *(each.name for each in pods), namespace=case.ref.namespace)
+    remedy = Remedy(
+        kind="delete",
+        phrase=(
+            "delete ",
+            *names,
+            f", which {differ}; {number_of(len(pods), 'it is', 'they are')} created anew",
+        ),
+        edits=()
+        if is_placed
+        else tuple(DeleteObject(POD.name, each.key) for each in pods),  # no kubelet runs
+        subjects=tuple(each.subject for each in pods),
+        commands=(delete,) if len(pods) <= _MOST_PODS else (),
+        stops_no_work=True,
+    )
+    told = cause.with_early_clauses([(*names, f" {differ}: {outdated[pods[0]]}")])
+    return [replace(told, remedies=(remedy, *cause.remedies)) if each is cause else each for each in findings]
+
+
+def _can_get_new_template(part: JobPart) -> bool:
+    if part.declared is None or part.facts is None or part.facts.has_ended:
+        return False
+    return not READER_OF[part.declared.name].has_fixed_template
+
+
+def _outdated(
+    case: Case, owners: Mapping[str, JobPart], pods: Sequence[Pod], *, is_placed: bool
+) -> Iterator[tuple[Ref, str]]:
+    """Yield each outdated Pod, with its first difference from the template of its direct owner."""
+    manifests = case.manifests_at([pod.manifest for pod in pods])
+    for pod in pods:
+        manifest = manifests[pod.manifest]
+        owner = next((owners.get(each.uid) for each in Maker.of(manifest["metadata"]).owners), None)
+        if owner is None or owner.facts is None or (index := role_index(owner.facts.roles, pod)) is None:
+            continue
+        wanted, own = Section(owner.facts.roles[index].template or {}), Section(manifest)
+        compare = _other_images if is_placed else _other_placement
+        try:
+            difference = next(compare(wanted.at("spec"), own.at("spec")), "")
+        except ValueError:
+            continue  # the stage `creation` reports a template that is invalid
+        revision = dict(pod.labels).get(_REVISION)
+        if not difference and revision and owner.facts.revision not in ("", revision):
+            difference = f"the current revision is {owner.facts.revision}, not {revision}"
+        if difference:
+            yield Ref.of(pod.subject), difference
+
+
+def _other_placement(wanted: Section, own: Section) -> Iterator[str]:
+    for key, value in wanted.at("nodeSelector").fields.items():
+        if own.at("nodeSelector").fields.get(key) != value:
+            yield f"the template selects {key}={value}"
+    tolerated = {each.text("key") for each in own.each("tolerations")}
+    for each in wanted.each("tolerations"):
+        if each.text("key") not in tolerated:
+            yield f"the template tolerates {each.text('key') or 'all taints'}"
+    for container, made in _same_containers(wanted, own):
+        requests = _requests(made)
+        for name, amount in _requests(container).items():
+            if name in requests and parse_quantity(str(amount)) < parse_quantity(str(requests[name])):
+                yield f"the template requests {amount} {name}, not {requests[name]}"
+
+
+def _other_images(wanted: Section, own: Section) -> Iterator[str]:
+    """Compare names and tags alone: a webhook may choose another registry, or set a digest."""
+    for pair in _same_containers(wanted, own):
+        images = [each.text("image") for each in pair]
+        if all(images) and "@" not in images[1] and len({each.rpartition("/")[2] for each in images}) > 1:
+            yield f"the template has the image {images[0]}"
+
+
+def _same_containers(wanted: Section, own: Section) -> Iterator[tuple[Section, Section]]:
+    for field in ("containers", "initContainers"):
+        made = {each.text("name"): each for each in own.each(field)}
+        yield from ((each, made[name]) for each in wanted.each(field) if (name := each.text("name")) in made)
+
+
+def _requests(container: Section) -> Mapping[str, Any]:
+    resources = container.at("resources")
+    return {**resources.at("limits").fields, **resources.at("requests").fields}

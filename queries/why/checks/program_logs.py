@@ -1,0 +1,111 @@
+"""The steps that lead to the log of a program. A step says "read the log" only with a command for that."""
+
+import re
+from typing import Final, NamedTuple
+
+from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.finding import Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.live.jobs.operators import Operator
+from ganger.live.jobs.per_state import once_per_state
+from ganger.live.jobs.registry import READER_OF
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.controller.operators import OF_KUBERNETES, logs_of, operator_of, operator_pod
+from ganger.queries.why.checks.node_health import is_running
+
+_OTHER_PROGRAMS: Final = re.compile(r"scheduler|autoscaler|karpenter|binder")
+
+
+class Program(NamedTuple):
+    """A program, and how its Pods are named. `usual_logs` is the command for its default installation."""
+
+    name: str
+    pods: Operator = Operator("(?!)")
+    usual_logs: str = ""
+
+
+def _of_control_plane(name: str) -> Program:
+    logs = kubectl("logs", "-l", f"component={name}", "--tail=100", namespace="kube-system")
+    return Program(name, Operator(name), logs)
+
+
+KUEUE: Final = Program(
+    "Kueue's controller",
+    Operator("kueue-controller"),
+    kubectl("logs", "deployment/kueue-controller-manager", namespace="kueue-system"),
+)
+
+
+def program_of(case: Case, stage: Stage) -> Program:
+    """Return the program that moves the job through `stage`. Only Kueue is a queue of its own."""
+    if stage in (Stage.CONTROLLER, Stage.CREATION):
+        top = case.job.parts[0] if case.job.parts else None
+        if top is None:
+            return Program("its controller")
+        if (operator := operator_of(top)) is OF_KUBERNETES:
+            return _of_control_plane(operator.named)
+        return Program(
+            READER_OF[top.declared.name].controller if top.declared else "its controller", operator
+        )
+    system = case.unit.reported.system if case.unit else None
+    if stage is Stage.QUEUE and not (system and system.schedules):
+        return KUEUE
+    names = (pod.spec.scheduler for pod in (*case.job.pending, *case.job.pods))
+    return scheduler_called(
+        next(names, min(system.schedulers) if system and system.schedules else DEFAULT_SCHEDULER)
+    )
+
+
+def scheduler_called(name: str) -> Program:
+    if name == DEFAULT_SCHEDULER:
+        return _of_control_plane("kube-scheduler")
+    return Program(
+        f"the scheduler {name}", Operator(re.escape(f"{name.removesuffix('-scheduler')}-scheduler"))
+    )
+
+
+def log_step(case: Case, finding: Finding, before: str = "", after: str = "") -> Remedy:
+    """Return the step to the log of the program at the stage of `finding`. One that has answered runs."""
+    program = program_of(case, finding.stage)
+    pod = _pod_of(case, program)
+    runs = (finding.said and finding.said.message) or (pod and is_running(case, case.state.pods[pod.key]))
+    return (reading_program_log if runs else checking_program)(case, program, before, after)
+
+
+def checking_program(case: Case, program: Program, before: str = "", after: str = "") -> Remedy:
+    """Return the step for a program that gives no answer. `before` and `after` are added to its words."""
+    check = f"{before}check that {program.name} runs"
+    return _step(case, program, f"{check}, and read its log{after}", f"{check}{after}")
+
+
+def reading_program_log(case: Case, program: Program, before: str = "", after: str = "") -> Remedy:
+    """Return the step for a program that is known to run. `before` and `after` are added to its words."""
+    find = f"{before}find the Pod of {program.name}, whose log may tell more{after}"
+    return _step(case, program, f"{before}read the log of {program.name}{after}", find)
+
+
+def _step(case: Case, program: Program, with_log: str, without_log: str) -> Remedy:
+    pod = _pod_of(case, program)
+    logs = logs_of(pod) if pod else program.usual_logs
+    return Remedy(
+        kind="checkController",
+        phrase=(with_log if logs else without_log,),
+        subjects=(pod.subject,) if pod else (),
+        commands=(logs or kubectl("get", "pods", "-A"),) if case.state.observed is not None else (),
+    )
+
+
+def _pod_of(case: Case, program: Program) -> Ref | None:
+    if operator := operator_pod(case, program.pods):
+        return operator
+    pods = (pod for pod in _pods_of_other_programs(case.state) if program.pods.has_name(pod.name))
+    found = min(pods, key=lambda pod: (pod.phase != "Running", pod.key), default=None)
+    return None if found is None else Ref.of(found.subject)
+
+
+@once_per_state
+def _pods_of_other_programs(state: State) -> list[Pod]:
+    return [pod for pod in state.pods.values() if _OTHER_PROGRAMS.search(pod.name) and not pod.terminal]
