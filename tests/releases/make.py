@@ -143,6 +143,7 @@ def main() -> None:
     with closing(sqlite3.connect("ganger.db")) as database:
         database.execute("PRAGMA wal_checkpoint(TRUNCATE)")
     keep("ganger.db", Path("ganger.db").read_bytes())
+    (OUT / "remedies.txt").write_text("".join(f"{kind}\n" for kind in sorted(surface.remedy_kinds(CHECKOUT))))
     (OUT / "python.json").write_text(json.dumps(surface.python_names(CHECKOUT / "docs"), indent=1) + "\n")
 
 

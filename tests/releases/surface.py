@@ -4,6 +4,7 @@ make.py writes these lists for a release, and test_releases.py makes them for th
 ganger is imported here by name.
 """
 
+import ast
 import inspect
 import re
 from collections.abc import Iterator
@@ -88,6 +89,36 @@ def recorder_metrics() -> Iterator[str]:
     registry = CollectorRegistry()
     registry.register(resolve_name("ganger.api.monitoring.recorder_metrics:RecorderMetrics")("c", progress))
     return metrics(generate_latest(registry).decode())
+
+
+def remedy_sources(checkout: Path) -> list[str]:
+    """Return the texts of the modules in `checkout` that can make remedies."""
+    return [
+        path.read_text()
+        for each in ("domain", "live", "queries")
+        for path in checkout.glob(f"{each}/**/*.py")
+    ]
+
+
+def remedy_kinds(checkout: Path) -> set[str]:
+    """Return the words that are passed as `kind` to Remedy, or to a function that returns remedies."""
+    nodes = [node for text in remedy_sources(checkout) for node in ast.walk(ast.parse(text))]
+    positions, constants = {"Remedy": 0}, {}
+    for node in nodes:
+        match node:
+            case ast.FunctionDef(returns=ast.expr()) if "Remedy" in ast.unparse(node.returns):
+                if "kind" in (names := [each.arg for each in node.args.args if each.arg != "self"]):
+                    positions[node.name] = names.index("kind")
+            case ast.AnnAssign(target=ast.Name(name), value=ast.Constant(value)) if name.isupper():
+                constants[name] = value
+    kinds, plain = set(), ast.Constant | ast.Name | ast.IfExp
+    for call in (node for node in nodes if isinstance(node, ast.Call)):
+        if (position := positions.get(ast.unparse(call.func).rpartition(".")[2])) is not None:
+            given = [k.value for k in call.keywords if k.arg == "kind"] or call.args[position : position + 1]
+            parts = [part for each in given if isinstance(each, plain) for part in ast.walk(each)]
+            kinds |= {each.value for each in parts if isinstance(each, ast.Constant)}
+            kinds |= {constants.get(each.id) for each in parts if isinstance(each, ast.Name)}
+    return {kind for kind in kinds if isinstance(kind, str) and re.fullmatch("[a-z][A-Za-z]+", kind)}
 
 
 def python_names(docs: Path) -> dict[str, str | None]:

@@ -97,9 +97,14 @@ def by_name(value):
 def broken(then, now, path=""):
     """The fields of `then` that `now` lacks or has another value in. Text with a space is wording.
 
-    The items of a list that each have their own name are found by it.
+    The items of a list that each have their own name are found by it. Remedies are advice: each must keep
+    its kind and its fields, but their values, their order and further remedies are free.
     """
-    if isinstance(then, dict) and isinstance(now, dict):
+    if path.endswith(".wouldHelp") and isinstance(then, list) and isinstance(now, list):
+        for old in then:
+            if not any(new["kind"] == old["kind"] and new.keys() >= old.keys() for new in now):
+                yield f"{path}: no remedy {old['kind']} has the fields {', '.join(old)}"
+    elif isinstance(then, dict) and isinstance(now, dict):
         for name, value in then.items():
             yield from broken(value, now[name], f"{path}.{name}") if name in now else [f"{path}.{name}: lost"]
     elif by_name(then) and by_name(now):
@@ -122,6 +127,18 @@ def broken(then, now, path=""):
 )
 def test_what_breaks_an_answer(now, expected):
     assert list(broken({"n": [1], "text": "old words"}, now)) == expected
+
+
+@pytest.mark.parametrize(
+    ("now", "expected"),
+    [
+        pytest.param([{"kind": "wait"}, {"kind": "delete", "to": 2, "more": 1}], 0, id="other advice first"),
+        pytest.param([{"kind": "delete"}], 1, id="a lost field"),
+        pytest.param([{"kind": "evict", "to": 1}], 1, id="another kind"),
+    ],
+)
+def test_what_breaks_a_remedy(now, expected):
+    assert len(list(broken({"wouldHelp": [{"kind": "delete", "to": 1}]}, {"wouldHelp": now}))) == expected
 
 
 @pytest.mark.parametrize(
@@ -168,6 +185,13 @@ def test_no_python_name_or_argument_is_lost(release):
             now = surface.arguments(resolve_name(MOVED.get(name, name)))
         assert then is None or surface.still_takes(now, then), f"{name}({then}) is now ({now})"
         assert f"`{name.partition(':')[2].partition('.')[0]}`" in page
+
+
+def test_no_kind_of_remedy_is_lost():
+    kinds = {kind for path in HERE.glob("*/remedies.txt") for kind in path.read_text().split()}
+    assert {"addNodes", "delete", "raiseQuota"} < kinds
+    source = "".join(surface.remedy_sources(REPO))
+    assert sorted(kind for kind in kinds if f'"{kind}"' not in source) == []
 
 
 def test_the_earlier_package_warns_and_works():
