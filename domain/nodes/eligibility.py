@@ -64,6 +64,11 @@ def _assess(
     other_filters: tuple[str, ...],
     other_scores: tuple[AddedScore, ...],
 ) -> Eligibility:
+    if not (other_filters or other_scores):
+        # Only plugins of other packages can read requests here, so Pods of all sizes share one result.
+        sizeless = msgspec.structs.replace(shape, requests=(), scored_cpu=0, scored_memory=0)
+        if sizeless != shape:
+            return columns.remembered(_assess, sizeless, disabled, (), ())
     filters = [plugin for plugin in NODE_FILTERS if plugin.name not in disabled]
     named = [(plugin, names) for plugin in filters if (names := plugin.only_nodes(shape)) is not None]
     conflict = next((plugin for plugin, names in named if not names), None)
