@@ -39,19 +39,33 @@ def _queues(quota: int, strategy: str) -> Iterator[Manifest]:
     yield _object(_KUEUE, "LocalQueue", "main", namespace=TEAM) | {"spec": {"clusterQueue": TEAM}}
 
 
-def _job(name: str, second: int, on: str | None) -> Iterator[Manifest]:
-    """A Job, its Workload, and its Pod if that runs `on` a node."""
-    amounts = {"requests": {GPU: "1"}, "limits": {GPU: "1"}}
+def plain_job(
+    name: str, second: int, on: str | None, gpus: int = 1, **requests: str
+) -> tuple[Manifest, Manifest]:
+    """Return a Job and its only Pod, which runs `on` a node or is unschedulable."""
+    amounts = {"requests": {GPU: str(gpus), **requests}, "limits": {GPU: str(gpus)}}
     spec = {
         "restartPolicy": "Never",
         "containers": [{"name": "main", "image": "train", "resources": amounts}],
     }
-    job = _object(
-        "batch/v1", "Job", name, second, namespace=TEAM, labels={"kueue.x-k8s.io/queue-name": "main"}
-    )
-    job["spec"] = {"parallelism": 1, "completions": 1, "suspend": not on, "template": {"spec": spec}}
+    job = _object("batch/v1", "Job", name, second, namespace=TEAM)
+    job["spec"] = {"parallelism": 1, "completions": 1, "suspend": False, "template": {"spec": spec}}
+    job["status"] = {"active": 1, "startTime": _time(second)}
     owner = {"apiVersion": "batch/v1", "kind": "Job", "controller": True, "name": name, "uid": f"Job-{name}"}
-    workload = _object(_KUEUE, "Workload", f"job-{name}", second, namespace=TEAM, ownerReferences=[owner])
+    pod = _object("v1", "Pod", f"{name}-x", second, namespace=TEAM, ownerReferences=[owner])
+    if on is not None:
+        return job, pod | {"spec": {**spec, "nodeName": on}, "status": {"phase": "Running"}}
+    refusal = _condition("PodScheduled", second) | {"status": "False", "reason": "Unschedulable"}
+    return job, pod | {"spec": spec, "status": {"phase": "Pending", "conditions": [refusal]}}
+
+
+def _job(name: str, second: int, on: str | None) -> Iterator[Manifest]:
+    """A Job, its Workload, and its Pod if that runs `on` a node."""
+    job, pod = plain_job(name, second, on)
+    job["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
+    job["spec"]["suspend"] = not on
+    spec, owners = job["spec"]["template"]["spec"], pod["metadata"]["ownerReferences"]
+    workload = _object(_KUEUE, "Workload", f"job-{name}", second, namespace=TEAM, ownerReferences=owners)
     workload["spec"] = {
         "queueName": "main",
         "podSets": [{"name": "main", "count": 1, "template": {"spec": spec}}],
@@ -70,10 +84,9 @@ def _job(name: str, second: int, on: str | None) -> Iterator[Manifest]:
     given = {"name": "main", "count": 1, "flavors": {GPU: "gpu"}, "resourceUsage": {GPU: "1"}}
     admission = {"clusterQueue": TEAM, "podSetAssignments": [given]}
     conditions = [_condition(each, second) for each in ("QuotaReserved", "Admitted")]
-    yield job | {"status": {"active": 1, "startTime": _time(second)}}
+    yield job
     yield workload | {"status": {"admission": admission, "conditions": conditions}}
-    pod = _object("v1", "Pod", f"{name}-x", second, namespace=TEAM, ownerReferences=[owner])
-    yield pod | {"spec": {**spec, "nodeName": on}, "status": {"phase": "Running"}}
+    yield pod
 
 
 def _object(api: str, kind: str, name: str, second: int = 0, **more: Any) -> Manifest:
