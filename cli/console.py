@@ -6,7 +6,7 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, Literal, TextIO
+from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
 
 from ganger.queries.tables.unsafe_characters import escaped, visible
 
@@ -46,7 +46,32 @@ GAP = "   "
 FURTHER_LINE = "| "
 """Stands before each further line of a message, which could otherwise look like a line of ganger."""
 
+_NARROWEST: Final = 40
+"""In fewer columns, a label leaves no room for its text."""
+
 _COLLECTED: ContextVar[list[str] | None] = ContextVar("notes", default=None)
+
+
+class Screen(NamedTuple):
+    """The width for which text is laid out. If no terminal and no `COLUMNS` gave it, it `is_pipe`."""
+
+    width: int
+    is_pipe: bool = False
+
+
+PIPE: Final = Screen(100, is_pipe=True)
+
+
+def current_screen(stream: TextIO | None = None) -> Screen:
+    """Return the screen of `stream` or standard output: by `COLUMNS`, else by its terminal, else `PIPE`."""
+    stream = stream or sys.stdout
+    try:
+        width = int(os.environ.get("COLUMNS", ""))
+    except ValueError:
+        width = 0
+    if width <= 0 and stream.isatty():
+        width = os.get_terminal_size(stream.fileno()).columns
+    return Screen(max(width, _NARROWEST)) if width > 0 else PIPE
 
 
 def one_line(text: str) -> str:
@@ -59,7 +84,23 @@ def note(text: str) -> None:
     if (collected := _COLLECTED.get()) is not None:
         collected.append(text)
         return
-    print(visible(text).rstrip("\n").replace("\n", f"\n  {FURTHER_LINE}"), file=sys.stderr)
+    first, *further = visible(text).rstrip("\n").split("\n")
+    marked = (fitted(line, sys.stderr, lead=f"  {FURTHER_LINE}") for line in further)
+    print(fitted(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
+
+
+def fitted(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:
+    """Return `line` wrapped for `stream`, with `lead` before each part. A pipe gets it whole."""
+    screen, words = current_screen(stream), line.lstrip(" ")
+    if screen.is_pipe or len(lead + line) <= screen.width:
+        return lead + line
+    from rich.text import Text
+
+    from ganger.cli.wrapping import wrap_text
+
+    margin = lead + " " * min(len(line) - len(words), screen.width // 2)
+    lines = wrap_text(Text(words), screen.width - len(margin), hang)
+    return margin + f"\n{margin}{' ' * hang}".join(each.plain for each in lines)
 
 
 @contextmanager
@@ -119,25 +160,10 @@ def _console(stream: TextIO) -> "Console":
     from rich.console import Console
 
     colours: Literal["auto"] | None = "auto" if wants_colour(stream) else None
-    return Console(file=stream, highlight=False, soft_wrap=True, markup=False, color_system=colours)
-
-
-def print_table(headers: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """Print a table as kubectl does, with the colours of `STYLES` on a terminal."""
-    lines = align([headers, *rows])
-    if not wants_colour(sys.stdout):
-        print("\n".join(lines))
-        return
-    from rich.text import Text
-
-    words = sorted({cell for row in rows for cell in row if cell in STYLES}, key=len, reverse=True)
-    text = Text(lines[0], style="bold")
-    for line in lines[1:]:
-        styled = Text(f"\n{line}", style="not bold")
-        for word in words:
-            styled.highlight_regex(rf"(?<=\s){word}(?=\s|$)", STYLES[word])
-        text.append_text(styled)
-    print_text(text)
+    width = current_screen(stream).width
+    return Console(
+        file=stream, width=width, highlight=False, soft_wrap=True, markup=False, color_system=colours
+    )
 
 
 def print_text(text: "Text") -> None:

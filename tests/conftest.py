@@ -1,5 +1,6 @@
 """Fixtures that more than one room's tests use."""
 
+import os
 import re
 from pathlib import Path
 from tempfile import mkdtemp
@@ -14,6 +15,8 @@ pytest_plugins = (
     "support.suite.processes",
     "support.stores.store_fixtures",
 )
+
+os.environ.pop("COLUMNS", None)  # ganger lays out its text by it
 
 # Tests write manifests for kubectl's YAML, in which a name such as `n` needs quotes.
 yaml.SafeDumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^[yYnN]$"), list("yYnN"))

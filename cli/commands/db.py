@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.console import note, print_json, print_table, progress
+from ganger.cli.console import note, print_json, progress
 from ganger.cli.options import STANDARD, output_option
 from ganger.cli.settings import Settings, pass_settings
 
@@ -164,6 +164,8 @@ def _print(saved: "Sequence[Saved]") -> None:
     """Print the head of each cluster, as `ganger log head` does."""
     if saved:
         rows = [[name, str(head.position), head.hash.hex()] for name, head in saved]
+        from ganger.cli.text.tables import print_table
+
         print_table(["CLUSTER", "POSITION", "HASH"], rows)
 
 

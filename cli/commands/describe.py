@@ -1,11 +1,13 @@
 """`ganger describe`."""
 
+import sys
 from collections import deque
 from collections.abc import Sequence
 
 import click
 
 from ganger.cli import options
+from ganger.cli.console import fitted
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import Objects, open_objects
 from ganger.cli.source.objects import Shown
@@ -36,7 +38,10 @@ def command(
             related = Related(_pods_of(objects, kind, shown), objects.events(kind, shown), entries)
             if number:
                 print("\n")
-            print(visible("\n".join(describe_lines(kind, shown, objects.facts(kind, shown), related))))
+            lines = describe_lines(kind, shown, objects.facts(kind, shown), related)
+            print(
+                "\n".join(fitted(line, sys.stdout, hang=4) for line in visible("\n".join(lines)).split("\n"))
+            )
 
 
 def _pods_of(objects: Objects, kind: Kind, shown: Shown) -> Sequence[Shown]:

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_json, print_text
+from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.explaining.difference import StateDifference
@@ -60,7 +60,7 @@ def command(
     if output == "json":
         print_json(found)
     else:
-        print_text(render_difference(found, wide=output == "wide"))
+        print_text(render_difference(found, wide=output == "wide", screen=current_screen()))
     return 0 if found.same else 1
 
 

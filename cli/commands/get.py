@@ -6,7 +6,7 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, one_line, print_table
+from ganger.cli.console import align, current_screen, note, one_line, wants_colour
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import Objects, open_objects
 from ganger.cli.source.objects import Shown, labels_of
@@ -18,6 +18,8 @@ from ganger.queries.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[Shown, list[str]]]]
 """Objects and their cells, by kind and the headers of the table."""
+
+_KEPT_COLUMNS = ("NAMESPACE", "NAME", "STATUS", "OBJECT", "MESSAGE")
 
 
 @click.command()
@@ -127,7 +129,20 @@ def _print_tables(tables: Tables, *, wide: bool, namespaces: bool) -> None:
         if namespaces and kind.namespaced:
             first = ["NAMESPACE", *(shown["metadata"]["namespace"] for shown, _ in rows)]
             table = [[cell, *cells] for cell, cells in zip(first, table, strict=True)]
-        print_table(table[0], table[1:])
+        _print_table(table, wide=wide)
+
+
+def _print_table(table: Sequence[Sequence[str]], *, wide: bool) -> None:
+    """Print a table. A narrow screen loses its last columns, unless all were asked for."""
+    if current_screen().is_pipe and not wants_colour(sys.stdout):
+        print("\n".join(align(table)))  # the same lines, without the time to import rich
+        return
+    from ganger.cli.text.tables import print_table
+
+    headers, *rows = table
+    sides = "".join("~" if each == "MESSAGE" else "<" for each in headers)
+    spare = () if wide else [each for each in reversed(headers) if each not in _KEPT_COLUMNS]
+    print_table(headers, rows, align=sides, spare=spare)
 
 
 def _note_nothing_found(

@@ -8,7 +8,7 @@ import click
 import msgspec
 
 from ganger.cli import options
-from ganger.cli.console import print_json, print_text
+from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import MomentText
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
@@ -65,7 +65,7 @@ def command(
             if output == "json":
                 print_json(page)
             else:
-                print_text(render_story(page.items, wide=output == "wide"))
+                print_text(render_story(page.items, wide=output == "wide", screen=current_screen()))
             return
         found = _between(questions.history(target, period), since, until)
         asked: Iterable[Entry] = (each for each in found if not types or each.type in types)
@@ -73,7 +73,7 @@ def command(
         if output == "json":
             _print_json(entries)
         else:
-            print_text(render_history(entries, wide=output == "wide"))
+            print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
 
 
 def _between(entries: Iterable[Entry], since: str | None, until: str | None) -> Iterable[Entry]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, print_json, progress
+from ganger.cli.console import current_screen, note, print_json, print_text, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.plan_options import Factor, NodeText
@@ -125,7 +125,7 @@ def command(
     output of `sacct -P`, or a saved cluster. With --context they are the jobs that a running cluster
     still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
     """
-    from ganger.cli.text.plan import plan_lines
+    from ganger.cli.text.plan import render_plan
     from ganger.replay.planning.executors import dask_cluster, processes
     from ganger.replay.planning.load import without_misfits
     from ganger.replay.planning.memory import within_free_memory
@@ -164,10 +164,17 @@ def command(
     if output == "json":
         print_json(plan.as_json(with_groups=by is not None))
     else:
-        lines = plan_lines(
-            plan, goal, baseline, nodes or (len(pool),), by=by, is_as_it_was=same is not None and speedup == 1
+        text = render_plan(
+            plan,
+            goal,
+            baseline,
+            nodes or (len(pool),),
+            by=by,
+            is_as_it_was=same is not None and speedup == 1,
+            last_sentence=what_nodes_counts(load, pool),
+            screen=current_screen(),
         )
-        print("\n".join([*lines, counted] if (counted := what_nodes_counts(load, pool)) else lines))
+        print_text(text)
     if chart is not None and plan.runs:
         _draw(plan, goal, chart)
     if not is_complete:

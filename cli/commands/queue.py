@@ -7,7 +7,7 @@ from msgspec import UnsetType
 from msgspec.structs import replace
 
 from ganger.cli import options
-from ganger.cli.console import note, out_of_date, print_json, print_table
+from ganger.cli.console import note, out_of_date, print_json
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.explaining.queue_listing import QueuedEntity, QueueListing
@@ -27,6 +27,7 @@ HEADERS = (
     "NEXT ATTEMPT",
 )
 WIDE_HEADERS = ("USED BY", "OVERTAKEN BY")
+_SPARE = ("ATTEMPTS", "BACKOFF ENDS", "PRIORITY", "PODS", "NEXT ATTEMPT", "QUEUED")
 
 
 @click.command()
@@ -66,12 +67,15 @@ def command(
     if output == "json":
         print_json(line)
     elif line.waiters:
+        from ganger.cli.text.tables import print_table
+
         rows = _rows(line.waiters, parse_rfc3339(line.time))
         if output == "wide":
-            wide = [[_first(each.held_by), _first(each.overtaken_by)] for each in line.waiters]
-            print_table((*HEADERS, *WIDE_HEADERS), [row + more for row, more in zip(rows, wide, strict=True)])
+            for row, each in zip(rows, line.waiters, strict=True):
+                row += [_first(each.held_by), _first(each.overtaken_by)]
+            print_table((*HEADERS, *WIDE_HEADERS), rows, align="<<<<<<<<~~~", spare=_SPARE)
         else:
-            print_table(HEADERS, rows)
+            print_table(HEADERS, rows, align="<<<<<<<<~", spare=_SPARE[:4])
     else:
         note("The queue is empty." if only is None else f"Nothing waits in namespace {only}.")
 

@@ -3,10 +3,9 @@
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, out_of_date, print_json
+from ganger.cli.console import current_screen, note, out_of_date, print_json, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.text.quota import quota_lines
 
 
 @click.command()
@@ -34,6 +33,8 @@ def command(
         print_json(found)
         return
     if found.queues:
-        print("\n".join(quota_lines(found, all_jobs=queue is not None)))
+        from ganger.cli.text.quota import render_quota
+
+        print_text(render_quota(found, all_jobs=queue is not None, screen=current_screen()))
     for sentence in found.notes:
         note(sentence)

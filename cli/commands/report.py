@@ -3,14 +3,14 @@
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, print_json
+from ganger.cli.console import current_screen, note, print_json, print_text
 from ganger.cli.job_tables import PointsToPlan
 from ganger.cli.moments import WindowEdge
 from ganger.cli.open_cluster import may_keep_caches
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedPeriod
-from ganger.cli.text.report import report_csv, report_lines
+from ganger.cli.text.report import render_report, report_csv
 from ganger.queries.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
 
 
@@ -58,6 +58,9 @@ def command(
     if output == "json":
         print_json(found)
         return
-    print(report_csv(found, by) if output == "csv" else "\n".join(report_lines(found, by)))
+    if output == "csv":
+        print(report_csv(found, by))
+    else:
+        print_text(render_report(found, by, current_screen()))
     for sentence in found.notes:
         note(sentence)

@@ -58,4 +58,4 @@ def command(
         namespace, _, name = key.partition("/")
         name += "" if namespace == NAMESPACE else f" -n {namespace}"
         at = "" if summary.first_rejection is None else f" --at {summary.first_rejection}"
-        note(f"Try: ganger why {kind}/{name}{at}, ganger history {kind} {name}, ganger replay")
+        note(f"Try: `ganger why {kind}/{name}{at}`, `ganger history {kind} {name}`, `ganger replay`")

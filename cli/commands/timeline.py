@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from ganger.cli import options
-from ganger.cli.console import print_json, print_text
+from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.targets import parse_target
@@ -55,15 +55,15 @@ def command(
     There is a chart for GPUs and all other devices, for cpu and for memory. With a gang or a Pod, it begins
     when that was created, and shows its attempts and which jobs had the nodes that it could use.
     """
-    from ganger.cli.text.timeline import BLOCKS, COLUMNS, PLAIN, render_timeline
+    from ganger.cli.text.timeline import BLOCKS, PLAIN, moments_on, render_timeline
 
     settings, start = _split(settings, since, server)
-    wanted = points or (USUAL_POINTS if output == "json" else COLUMNS)
+    wanted = points or (USUAL_POINTS if output == "json" else moments_on(current_screen()))
     found = _timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
     if output == "json":
         print_json(found)
     else:
-        print_text(render_timeline(found, BLOCKS if _can_print(BLOCKS.heights) else PLAIN))
+        print_text(render_timeline(found, BLOCKS if _can_print(BLOCKS.heights) else PLAIN, current_screen()))
 
 
 def _split(

@@ -5,7 +5,7 @@ from click.core import ParameterSource
 
 from ganger.cli import options
 from ganger.cli.commands.delete import target_in
-from ganger.cli.console import note, out_of_date, print_json, print_text
+from ganger.cli.console import current_screen, note, out_of_date, print_json, print_text
 from ganger.cli.files import Manifests, naming_the_place, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
@@ -127,7 +127,9 @@ def command(
         if require_start and not found.submitted:
             note(NO_JOB)
     else:
-        print_text(render_whatif(found, all_waiting=all_waiting, needs_job=require_start))
+        print_text(
+            render_whatif(found, all_waiting=all_waiting, needs_job=require_start, screen=current_screen())
+        )
     if save is not None:
         commands = (
             "queue, why, history, replay" if server is None else f"queue, why, history --server {server}"

@@ -7,7 +7,7 @@ from dataclasses import replace
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, out_of_date, print_data, print_text
+from ganger.cli.console import current_screen, note, out_of_date, print_data, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.asked_kinds import read_for
 from ganger.cli.source.choose import open_questions
@@ -106,7 +106,7 @@ def command(
             print("---\n" if output == "yaml" and wait is not None else "", end="")
             print_data(at_level(explanation, level), output)
         else:
-            print_text(render_why(explanation, level=level, searched=deadline != 0))
+            print_text(render_why(explanation, level=level, searched=deadline != 0, screen=current_screen()))
         sys.stdout.flush()
 
     if settings.observed is not None:
@@ -141,7 +141,7 @@ def _print_overview(
     if output:
         print_data(jobs, output)
     else:
-        print_text(render_overview(jobs))
+        print_text(render_overview(jobs, current_screen()))
     return 1 if jobs.items or not jobs.has_read_pods else 0
 
 

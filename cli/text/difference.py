@@ -5,8 +5,9 @@ from collections.abc import Iterable, Sequence
 
 from rich.text import Text
 
-from ganger.cli.console import STYLES
+from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
+from ganger.cli.text.tables import add_table
 from ganger.domain.explaining.difference import FieldChange, ObjectChange, QueueChange, StateDifference
 from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.kube.ages import duration
@@ -24,20 +25,20 @@ _USUAL = {("phase", "Pending"), ("priority", "0")}
 """Values that are not printed for an object that was created or deleted."""
 
 
-def render_difference(found: StateDifference, *, wide: bool = False) -> Text:
+def render_difference(found: StateDifference, *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """`found` as text; with `wide` each object has its own line."""
-    page = TextLines()
-    page.line(_title(found))
+    page = TextLines(screen)
+    page.line(_title(found), hang=4)
     if found.objects:
         _head(page, "Objects")
         rows = [_object_row(each) for each in _grouped(found.objects, wide=wide)]
-        page.columns(rows, align="<<<")
+        add_table(page, (), rows, align="<~~")
     if found.lanes:
         _head(page, "Queue")
-        page.columns([_lane_row(each) for each in found.lanes], align="<<<<<")
+        add_table(page, (), [_lane_row(each) for each in found.lanes], align="<<<<<")
     if found.configuration:
         _head(page, "Configuration")
-        page.columns([[each.field, _turn(each)] for each in found.configuration], align="<<")
+        add_table(page, (), [[each.field, _turn(each)] for each in found.configuration], align="<~")
     return page.text()
 
 

@@ -4,26 +4,26 @@ from collections.abc import Iterable
 
 from rich.text import Text
 
-from ganger.cli.console import STYLES
-from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
+from ganger.cli.console import PIPE, STYLES, Screen
+from ganger.cli.text.lines import FAINT, Cell, TextLines
+from ganger.cli.text.tables import add_listing
 from ganger.domain.kube.times import in_seconds
 from ganger.queries.past.history import Entry
 from ganger.queries.story.items import StoryItem
 
 
-def render_history(entries: Iterable[Entry], *, wide: bool = False) -> Text:
+def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """`entries` as text; `wide` adds microseconds, actor and cause."""
     headers = ["POSITION", "TIME", "EVENT", *(["ACTOR", "CAUSE"] if wide else []), "WHAT HAPPENED"]
-    rows: list[list[Cell]] = [[(head, LABEL) for head in headers]]
-    rows += [_row(entry, wide=wide) for entry in entries]
-    page = TextLines()
-    page.columns(rows, align="><<<><" if wide else "><<<", indent=0)
+    rows = [_row(entry, wide=wide) for entry in entries]
+    page = TextLines(screen)
+    add_listing(page, headers, rows, align="><<<>~" if wide else "><<~")
     return page.text()
 
 
-def render_story(items: Iterable[StoryItem], *, wide: bool = False) -> Text:
+def render_story(items: Iterable[StoryItem], *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """`items` as text, each with its cause unless an earlier one had that; `wide` adds all findings."""
-    rows: list[list[Cell]] = [[(head, LABEL) for head in ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED")]]
+    rows: list[list[Cell]] = []
     told: set[str] = set()
     for item in items:
         time = item.time if wide else in_seconds(item.time)
@@ -32,8 +32,8 @@ def render_story(items: Iterable[StoryItem], *, wide: bool = False) -> Text:
             if wide or each.text not in told:
                 rows.append(["", "", "", f"  {each.code} ({each.status}): {each.text}"])
             told.add(each.text)
-    page = TextLines()
-    page.columns(rows, align="><><", indent=0)
+    page = TextLines(screen)
+    add_listing(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
 
 

@@ -1,21 +1,25 @@
-"""Building text from lines: facts with labels, aligned columns, shortened lists."""
+"""Building text that fits a screen: facts with labels, tables, shortened lists.
+
+Only a command may be longer than the screen is wide. A pipe is read by programs, so there a quote and a row
+of a listing stay on one line, too.
+"""
 
 import re
-from collections.abc import Iterable, Sequence
-from textwrap import wrap
+from collections.abc import Iterable
+from typing import Final
 
+from rich.cells import cell_len, set_cell_size
 from rich.text import Text
 
-from ganger.cli.console import FURTHER_LINE
+from ganger.cli.console import FURTHER_LINE, PIPE, Screen
+from ganger.cli.wrapping import wrap_text
 
 LABEL = "bold"
 FAINT = "dim"
 SHORT = "red"
 
-LABEL_WIDTH = 13
-_FACT_WIDTH = 104
-"""The width at which the text after a label is wrapped."""
-_GAP = "   "
+_LABEL_WIDTH: Final = 13
+_MARGIN: Final = 2 + _LABEL_WIDTH
 _STARTED_CLAUSE = re.compile(r"[,;](?: \S{1,3}){1,2}$")
 """The first short words of a clause that is cut off, such as `, of a`."""
 
@@ -23,27 +27,48 @@ Cell = str | tuple[str, str]
 """A text, or a text and its style."""
 
 
+class Command(str):
+    """A line that the user copies, and which is therefore never broken."""
+
+    __slots__ = ()
+
+
 class TextLines:
-    """Collects lines, each with `indent` spaces before it."""
+    """Collects lines for `screen`, each with `indent` spaces before it."""
 
-    def __init__(self, indent: int = 0) -> None:
+    def __init__(self, screen: Screen = PIPE, indent: int = 0) -> None:
         self.lines: list[Text] = []
-        self._indent = " " * indent
+        self.screen = screen
+        self.width = screen.width - indent
+        self.fact_width = self.width - _MARGIN
+        """The width of the text after a label."""
+        self._indent = indent
 
-    def line(self, *parts: Cell) -> None:
-        """Add a line made of `parts`. If one of them has several lines, the further ones are marked."""
-        text = Text(self._indent)
-        for part in parts:
-            text.append(*((part,) if isinstance(part, str) else part))
-        text.rstrip()
-        if "\n" not in text.plain:
-            self.lines.append(text)
-            return
-        first, *further = text.split("\n")
-        mark = " " * (len(first) - len(first.plain.lstrip(" "))) + FURTHER_LINE
-        for line in (first, *(Text(mark) + each for each in further)):
-            line.rstrip()
-            self.lines.append(line)
+    def scaled(self, lines: int) -> int:
+        """Return how many lines have the text for which a screen of the usual width needs `lines`."""
+        return max(lines, -(-lines * (PIPE.width - _MARGIN) // self.fact_width))
+
+    def line(self, *parts: Cell, hang: int = 0) -> None:
+        """Add `parts`, wrapped. Further lines keep the indentation of the first, with `hang` more spaces."""
+        text = Text.assemble(*parts)
+        indent = len(text) - len(text.plain.lstrip(" "))
+        self.beside(Text(" " * indent), text[indent:], hang=hang)
+
+    def beside(self, lead: Text, text: Text, *, hang: int = 0, wraps: bool = True) -> None:
+        """Add `lead`, and `text` to its right. What follows a line break in `text` is marked."""
+        start, margin = lead, " " * lead.cell_len
+        for number, part in enumerate(text.split() if "\n" in text.plain else [text]):
+            if number:
+                start, hang = Text(margin + FURTHER_LINE), 0
+            for line in wrap_text(part, self.width - start.cell_len, hang) if wraps else [part]:
+                self.add_as_it_is(Text.assemble(start, line))
+                start = start if number else Text(margin + " " * hang)
+
+    def add_as_it_is(self, line: Text) -> None:
+        """Add a line that is laid out already."""
+        line.pad_left(self._indent)
+        line.rstrip()
+        self.lines.append(line)
 
     def gap(self) -> None:
         """Add an empty line, except at the beginning or after another one."""
@@ -51,30 +76,29 @@ class TextLines:
             self.lines.append(Text())
 
     def fact(self, label: str, *parts: Cell) -> None:
-        """Add a label and `parts`; nothing if they are empty. A single text without a style is wrapped."""
-        if len(parts) == 1 and isinstance(parts[0], str):
-            self.passage(label, wrap(parts[0], _FACT_WIDTH, break_long_words=False, break_on_hyphens=False))
-        elif any(part if isinstance(part, str) else part[0] for part in parts):
+        """Add a label and `parts`; nothing if they are empty."""
+        if any(map(plain, parts)):
             self.labelled(label, *parts)
 
-    def passage(self, label: str, lines: Iterable[str]) -> None:
+    def passage(self, label: str, lines: Iterable[Cell]) -> None:
         """Add `lines`, the first with a label."""
         for number, line in enumerate(lines):
             self.labelled("" if number else label, line)
 
     def labelled(self, label: str, *parts: Cell) -> None:
-        """Add a label and `parts` as one line."""
-        self.line("  ", (label.ljust(LABEL_WIDTH), LABEL), *parts)
+        """Add a label and `parts`, which are wrapped unless they are a `Command`."""
+        wraps = not any(isinstance(part, Command) for part in parts)
+        self.beside(_label(label), Text.assemble(*parts), wraps=wraps)
 
-    def columns(self, rows: Sequence[Sequence[Cell]], *, align: str, indent: int = 2) -> None:
-        """Add `rows` with aligned columns; `align` has `<` or `>` for each."""
-        widths = [max(len(plain(cell)) for cell in column) for column in zip(*rows, strict=True)]
-        for row in rows:
-            parts: list[Cell] = [" " * indent]
-            for cell, width, side in zip(row, widths, align, strict=True):
-                padding = " " * (width - len(plain(cell)))
-                parts += [padding, cell, _GAP] if side == ">" else [cell, padding, _GAP]
-            self.line(*parts)
+    def quote(self, label: str, lead: str, message: str, most: int | None = None) -> None:
+        """Add the `message` of another program after `lead`, in `most` lines. A pipe gets one line."""
+        text = Text.assemble(lead, (message, FAINT))
+        if most is not None and not self.screen.is_pipe:
+            text.plain = "\n".join(wrapped(text.plain, self.fact_width, most))
+            for number, line in enumerate(text.split()):
+                self.beside(_label("" if number else label), line, wraps=False)
+        else:
+            self.beside(_label(label), text, wraps=not self.screen.is_pipe)
 
     def add(self, other: "TextLines") -> None:
         """Add the lines of another page."""
@@ -85,6 +109,10 @@ class TextLines:
         return Text("\n").join(self.lines)
 
 
+def _label(label: str) -> Text:
+    return Text.assemble("  ", (label.ljust(_LABEL_WIDTH), LABEL))
+
+
 def listed(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
     """`names`, separated by commas. Of many, the first `most` and how many more there are (of `what`)."""
     every = tuple(names)
@@ -93,22 +121,25 @@ def listed(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
     return f"{', '.join(every[:most])} and {len(every) - most} more{f' {what}' if what else ''}"
 
 
-def wrapped(text: str, width: int, most: int | None = None) -> list[str]:
-    """`text` in lines of `width` columns. If it needs more than `most`, the last one ends with dots."""
-    lines = wrap(text, width, break_on_hyphens=False)
+def wrapped(text: str, width: int, most: int | None = None, *, hang: int = 0) -> list[str]:
+    """Return `text` in lines of `width` columns. If it needs more than `most`, the last ends with dots."""
+    first, *further = (line.plain for line in wrap_text(Text(text.replace("\n", " ")), width, hang))
+    lines = [first, *(" " * hang + line for line in further)] if first else []
     if most is not None and len(lines) > most:
-        lines[most - 1 :] = [shortened(" ".join(lines[most - 1 :]), width)]
-    return lines
+        lines[most - 1 :] = [shortened(" ".join((lines[most - 1], *further[most - 1 :])), width)]
+    return [Command(line) if cell_len(line) > width else line for line in lines]
 
 
 def shortened(text: str, width: int) -> str:
-    """`text` in one line of `width` columns, cut between two clauses or words if that is possible."""
+    """Return `text` in one line of `width` columns, cut between two clauses or words if that is possible."""
     text = " ".join(text.splitlines())
-    if len(text) <= width:
+    if cell_len(text) <= width:
         return text
-    words = text[: width - 1].rpartition(" ")[0]
-    words = _STARTED_CLAUSE.sub("", words)
-    return f"{(words if len(words) * 2 > width else text[: width - 2]).rstrip(' ,:;')} …"
+    words = _STARTED_CLAUSE.sub("", set_cell_size(text, width - 1).rpartition(" ")[0])
+    kept = words if cell_len(words) * 2 > width else set_cell_size(text, width - 2)
+    if kept.count("`") % 2 and text.count("`") % 2 == 0:  # half a command is of no use
+        kept = kept.rpartition("`")[0]
+    return f"{kept.rstrip(' ,:;')} …"
 
 
 def plain(cell: Cell) -> str:

@@ -4,19 +4,21 @@ from typing import Final
 
 from rich.text import Text
 
-from ganger.cli.console import GAP
-from ganger.cli.text.lines import LABEL, TextLines, shortened
+from ganger.cli.console import GAP, PIPE, Screen
+from ganger.cli.text.lines import TextLines, shortened
+from ganger.cli.text.tables import add_listing
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, so_many
 from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 
-_WIDTH: Final = 120
-_LONGEST_NAME: Final = 60
+_SHORTEST_CAUSE: Final = 40
+_LINES_OF_CAUSE: Final = 3
+"""A screen shows about so many lines of a cause. A pipe gets one."""
 
 
-def render_overview(jobs: UnstartedJobs) -> Text:
-    page, count = TextLines(), len(jobs.items)
+def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
+    page, count = TextLines(screen), len(jobs.items)
     where = "" if jobs.namespace is None else f" in namespace {jobs.namespace}"
     if count:
         page.line(f"{so_many(count, 'job')}{where} {jobs.verb} started")
@@ -27,12 +29,13 @@ def render_overview(jobs: UnstartedJobs) -> Text:
             page.line(jobs.not_looked_at)
     if count:
         heads, rows = ["JOB", "AGE", "GPUS", "STAGE"], [_row(each, jobs) for each in jobs.items]
-        left = _WIDTH - sum(max(map(len, column)) + len(GAP) for column in zip(heads, *rows, strict=True))
+        left = page.width - sum(max(map(len, column)) + len(GAP) for column in zip(heads, *rows, strict=True))
+        room = max(left, _SHORTEST_CAUSE) * (1 if screen.is_pipe else _LINES_OF_CAUSE)
         for row, each in zip(rows, jobs.items, strict=True):
             cause = each.findings[0]
-            row.append(shortened(cause.text if len(cause.text) <= left else cause.details, left))
+            row.append(shortened(cause.text if len(cause.text) <= room else cause.details, room))
         page.gap()
-        page.columns([[(head, LABEL) for head in (*heads, "CAUSE")], *rows], align="<>><<", indent=0)
+        add_listing(page, (*heads, "CAUSE"), rows, align="<>><~")
     if jobs.guessed:
         page.gap()
         page.line(jobs.guessed)
@@ -40,10 +43,8 @@ def render_overview(jobs: UnstartedJobs) -> Text:
 
 
 def _row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
-    """The name is as `ganger why` takes it. Of a long one, the end is kept, in which such names differ."""
+    """The name is as `ganger why` takes it."""
     job, since = each.job, each.waiting_since
     name = f"{job.kind.lower()}/{job.name if jobs.namespace else f'{job.namespace}/{job.name}'}"
-    if len(name) > _LONGEST_NAME:
-        name = f"{name[: _LONGEST_NAME // 2 - 1]}…{name[-_LONGEST_NAME // 2 :]}"
     age = "-" if since is None else duration(max(parse_rfc3339(jobs.at.time) - parse_rfc3339(since), 0))
     return [name, age, "-" if each.cards is None else gpu_figure(each.cards), each.findings[0].stage]

@@ -5,8 +5,12 @@ from functools import partial
 from math import inf
 from typing import Final
 
-from ganger.cli.console import align
+from rich.text import Text
+
+from ganger.cli.console import PIPE, Screen
+from ganger.cli.text.lines import TextLines
 from ganger.cli.text.plan_changes import change_lines, nodes_of, queues_of
+from ganger.cli.text.tables import add_listing, filled
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
@@ -19,9 +23,11 @@ from ganger.replay.planning.verdict import Enough
 from ganger.replay.planning.waits import GroupWaits
 
 _WAITS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
+_SPARE: Final = ("GPU-WEIGHTED", "PREEMPTIONS", "JOBS", "GPU USE", "LONGEST", "P95", "MEAN")
+_HEADER_OF_FIGURE: Final = {"mean": "MEAN", "p95": "P95", "max": "LONGEST"}
 
 
-def plan_lines(
+def render_plan(
     plan: Plan,
     goal: Goal | None,
     baseline: RunName,
@@ -29,13 +35,15 @@ def plan_lines(
     *,
     by: str | None,
     is_as_it_was: bool,
-) -> list[str]:
+    last_sentence: str | None = None,
+    screen: Screen = PIPE,
+) -> Text:
     """Other runs are compared with `baseline`. If it `is_as_it_was`, it shows the error of the model.
 
     Of a search, only the neighbours of its answer are shown, and the numbers of nodes that were `asked` for.
     """
     if not plan.runs:
-        return ["No run has ended."]
+        return Text("No run has ended.")
     jobs, plan = plan.runs[0].jobs, plan.of_counted_jobs()
     first = next((run for run in plan.runs if name_of(run) == baseline), None)
     same = first if is_as_it_was else None
@@ -50,9 +58,10 @@ def plan_lines(
     )
     runs = sorted(shown, key=lambda run: run is not same)
     has_queues = any(run.queues for run in runs)
+    page = TextLines(screen)
+    _add_runs(page, plan, runs, same, goal, by)
+    page.gap()
     lines = [
-        *_table(plan, runs, same, goal, by),
-        "",
         _summary(plan, goal, by, has_queues=has_queues),
         *_reservations(plan.enough, has_queues=has_queues),
     ]
@@ -77,7 +86,9 @@ def plan_lines(
         + (f" Left out: {left_out}." if left_out else "")
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
-    return lines
+    for line in filter(None, (*lines, last_sentence)):
+        page.line(line)
+    return page.text()
 
 
 def _reservations(answers: Sequence[Enough], *, has_queues: bool) -> Iterator[str]:
@@ -121,7 +132,9 @@ def _withdrawn(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
         yield said if goal is None else f"{said} Such a wait misses the goal only if it exceeds the limit."
 
 
-def _table(plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None) -> list[str]:
+def _add_runs(
+    page: TextLines, plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None
+) -> None:
     was, met = plan.recorded, "unknown" if any(each.doubts for each in plan.enough) else "met"
     has_queues = any(run.queues for run in runs)
     columns = {
@@ -150,9 +163,9 @@ def _table(plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None,
         rows += _rows(run, cells, by)
     headers = [name for name, is_shown in columns.items() if is_shown]
     blank = ["-" if "POLICY" in row else " " for row in rows]
-    return align(
-        [headers, *([str(row.get(name, blank[n])) for name in headers] for n, row in enumerate(rows))]
-    )
+    cells_of_rows = ([str(row.get(name, blank[n])) for name in headers] for n, row in enumerate(rows))
+    spare = [each for each in _SPARE if goal is None or each != _HEADER_OF_FIGURE.get(goal.figure)]
+    add_listing(page, headers, filled(cells_of_rows), spare=spare)
 
 
 def _missed(goal: Goal, run: Run) -> str:

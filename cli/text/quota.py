@@ -3,24 +3,29 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from ganger.cli.console import align
+from rich.text import Text
+
+from ganger.cli.console import PIPE, Screen
+from ganger.cli.text.lines import TextLines
+from ganger.cli.text.tables import add_listing, filled
 from ganger.domain.explaining.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.queries.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
-from ganger.queries.tables.unsafe_characters import visible
 
 _FIGURES: Final = ("NAME", "FLAVOR", "RESOURCE", "QUOTA", "LIMIT", "USED", "BORROWED", "LENT", "WAITING")
 _SHARE: Final = "FAIR SHARE"
 _JOBS: Final = ("QUEUE", "JOB", "STATE", "SINCE", "AMOUNTS")
+_SPARE: Final = ("LENT", "LIMIT", _SHARE, "BORROWED", "WAITING")
 _BLANK: Final = " "
-"""A cell which stays empty: `align` fills one without any text."""
+"""A cell which stays empty: `filled` fills one without any text."""
 
 
-def quota_lines(listing: QuotaListing, *, all_jobs: bool) -> Iterator[str]:
+def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE) -> Text:
     """Without `all_jobs`, only the first few holders and waiters of each queue are named."""
     rows = [row for depth, queue in with_depths(listing.queues) for row in _figure_rows(queue, depth)]
     width = len(_FIGURES) + any(each.fair_share for queue in listing.queues for each in queue.figures)
-    yield from align([row[:width] for row in ((*_FIGURES, _SHARE), *rows)])
+    page = TextLines(screen)
+    add_listing(page, (*_FIGURES, _SHARE)[:width], filled(row[:width] for row in rows), spare=_SPARE)
     most = None if all_jobs else FEW_JOBS
     jobs = [
         row
@@ -29,9 +34,13 @@ def quota_lines(listing: QuotaListing, *, all_jobs: bool) -> Iterator[str]:
         for row in _job_rows(queue.name, state, found, most)
     ]
     if jobs:
-        yield from ("", *align([_JOBS, *jobs]))
+        page.gap()
+        add_listing(page, _JOBS, filled(jobs), align="<<<<~", spare=("SINCE",))
     if notes := [f"{queue.kind} {queue.name}: {each}" for queue in listing.queues for each in queue.notes]:
-        yield from ("", *map(visible, notes))
+        page.gap()
+        for note in notes:
+            page.line(note, hang=4)
+    return page.text()
 
 
 def _figure_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:

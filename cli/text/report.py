@@ -1,40 +1,48 @@
 """A report as a table with a summary, and as CSV."""
 
 import csv
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from io import StringIO
-from textwrap import wrap
 from typing import Final
 
 from msgspec import UNSET
 from msgspec.structs import astuple
+from rich.text import Text
 
-from ganger.cli.console import align, one_line
+from ganger.cli.console import PIPE, Screen, one_line
+from ganger.cli.text.lines import TextLines
+from ganger.cli.text.tables import add_listing, filled
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import gpu_figure
 from ganger.queries.report.summary import percent, readable_hours, summary_of
 from ganger.queries.report.totals import GroupBy, Report, ReportGroup, columns_of, label_in
 
-_WIDTH: Final = 110
 _WAITS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
 _PARTS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")
 _OF_GROUP: Final = ("JOBS", "NOT STARTED", "PREEMPTIONS", "GPU-HOURS", *_WAITS, *_PARTS)
 _OF_JOB: Final = ("NAMESPACE", "JOB", "QUEUE", "GPUS", "CREATED", "STATE", "PREEMPTIONS", "GPU-HOURS", "WAIT")
+_SPARE_OF_GROUP: Final = ("MEDIAN", *_PARTS[::-1], "PREEMPTIONS", "MAX", "P95", "NOT STARTED", "JOBS")
+_SPARE_OF_JOB: Final = (*_PARTS[::-1], "PREEMPTIONS", "CREATED", "QUEUE", "GPUS", "STATE")
 
 _FORMULA: Final = ("=", "+", "-", "@", "\t", "\r", "\n")
 """A spreadsheet takes a cell that begins so for a formula (OWASP, CSV Injection)."""
 
 
-def report_lines(report: Report, by: GroupBy) -> Iterator[str]:
-    """The table, if there are groups, and the summary below it."""
+def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
+    """Return the table, if there are groups, and the summary below it."""
+    page = TextLines(screen)
     if report.groups and by == "job":
-        yield from (*align([(*_OF_JOB, *_PARTS), *map(_job_row, report.groups)]), "")
+        add_listing(page, (*_OF_JOB, *_PARTS), filled(map(_job_row, report.groups)), spare=_SPARE_OF_JOB)
     elif report.groups:
         name = "GPUS PER JOB" if by == "size" else (label_in(by) or by).upper()
         header = name, *_OF_GROUP, *(("ALLOCATABLE",) if by == "model" else ())
-        yield from (*align([header, *map(_group_row, (*report.groups, report.total))]), "")
+        add_listing(
+            page, header, filled(map(_group_row, (*report.groups, report.total))), spare=_SPARE_OF_GROUP
+        )
+    page.gap()
     for sentence in summary_of(report):
-        yield from wrap(sentence, _WIDTH, break_on_hyphens=False)
+        page.line(sentence)
+    return page.text()
 
 
 def _group_row(group: ReportGroup) -> Sequence[str]:

@@ -2,13 +2,14 @@
 
 The causes and the quote come before the commands, so they are among the first twelve lines. Then follow as
 many remedies as fit. A remedy is whole, with all its commands, or left out. Level 2 cuts nothing.
+All numbers of lines are those of a screen of 100 columns; a narrower screen gets more lines.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.cli.console import STYLES
-from ganger.cli.text.lines import FAINT, LABEL, LABEL_WIDTH, TextLines, shortened, wrapped
+from ganger.cli.text.lines import LABEL, Command, TextLines, shortened, wrapped
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.shown import ShownFinding
@@ -24,78 +25,128 @@ from ganger.queries.why.answer.headline import (
     what_was_not_tried,
     why_no_help,
 )
+from ganger.queries.why.answer.wait_lines import lasting
+
+
+class Room(NamedTuple):
+    """The lines for the headline with the counts and the causes, for the quote, and for each warning."""
+
+    causes: int
+    quote: int
+    warning: int
+
 
 USUAL_LINES: Final = 18
-LINES_OF_CAUSES: Final = (8, 6)
-"""The causes get the first of these with which the first remedy fits."""
+ROOMS: Final = (Room(10, 4, 2), Room(10, 2, 1), Room(8, 2, 1))
+"""A short answer gets the first of these with which the first remedy fits."""
 
-_WIDTH: Final = 100 - 2 - LABEL_WIDTH
 _MOST_WARNINGS: Final = 3
 _LONGEST_QUOTE: Final = 600
 _LONGEST_WARNING: Final = 240
 _MOST_OTHERS: Final = 4
 _MOST_REMEDIES: Final = 3
+_DOUBTS: Final = "Not checked"
 _COLOURS: Final = {Effect.BLOCKS: "red", Effect.CLEARED: "green"}
 
 
 def add_headline(page: TextLines, answer: Brief) -> None:
     headline = headline_of(answer)
     style = _COLOURS.get(headline.status, STYLES["Pending"]) if headline.status else LABEL
-    page.line(
-        (headline.name, LABEL), " ", (headline.state, style), headline.summary and f": {headline.summary}"
-    )
+    summary = headline.summary and f": {headline.summary}"
+    page.line((headline.name, LABEL), " ", (headline.state, style), summary, hang=4)
 
 
-def add_causes(page: TextLines, answer: Explanation, *, is_whole: bool, room: int) -> None:
-    """The clauses of the headline, and the other findings. In short, the doubts share a passage."""
-    headline, others = headline_of(answer), other_findings(answer)
-    clauses = [line for each in headline.clauses for line in wrapped(each, _WIDTH, None if is_whole else 3)]
-    if is_whole:
-        labelled = [(label, wrapped(each.text, _WIDTH)) for label, each in others]
+def add_causes(page: TextLines, answer: Explanation, counts: tuple[str, str], room: Room | None) -> None:
+    """Add the `counts`, the clauses of the headline, and the other findings; without a `room`, all of them.
+
+    What is fine, the counts and the cleared findings, gets only the lines that the causes leave.
+    """
+    clauses, others, width = headline_of(answer).clauses, other_findings(answer), page.fact_width
+    if room is None:
+        passages = [("Because", wrapped(each, width)) for each in clauses]
+        passages += [(label, wrapped(each.text, width)) for label, each in others]
+        page.fact(*counts)
     else:
-        labelled = list(_briefly(others, room))
-        if len(clauses) > (left := room - sum(len(lines) for _, lines in labelled)):
-            clauses[left - 1 :] = [shortened("; ".join(clauses[left - 1 :]), _WIDTH)]
+        left = page.scaled(room.causes) - len(page.lines)
+        causes, is_cut = _cut_causes(page, clauses, others, left)
+        left = 0 if is_cut else left - sum(len(lines) for _, lines in causes)
+        if len(lines := wrapped(counts[1], width)) <= left:
+            page.passage(counts[0], lines)
+            left -= len(lines)
+        passages = [each for each in causes if each[0] != _DOUBTS]
+        for label, each in others:
+            if each.status is Effect.CLEARED and len(lines := wrapped(each.summary, width)) <= left:
+                passages.append((label, lines))
+                left -= len(lines)
+        passages += [each for each in causes if each[0] == _DOUBTS]
     above = ""
-    for label, lines in (("Because", clauses), *labelled):
+    for label, lines in passages:
         page.passage("" if label == above else label, lines)
         above = label
 
 
-def _briefly(others: Sequence[tuple[str, ShownFinding]], room: int) -> Iterator[tuple[str, list[str]]]:
-    """The names and figures are in the clauses, so the summary of a cause is the first thing to go."""
-    causes = [(label, each) for label, each in others if each.status is not Effect.UNKNOWN][:_MOST_OTHERS]
-    most = 2 if len(causes) < 3 and room == LINES_OF_CAUSES[0] else 1
-    for label, each in causes:
-        text = each.summary if each.status is Effect.CLEARED else each.text
-        yield label, wrapped(text if len(text) <= most * _WIDTH else each.details, _WIDTH, most)
-    if doubts := [(label, each) for label, each in others if each.status is Effect.UNKNOWN]:
-        texts = (each.summary if each.is_about_unread else each.text for _, each in doubts)
-        yield doubts[0][0], wrapped("; ".join(texts), _WIDTH, most)
+def _cut_causes(
+    page: TextLines, clauses: Sequence[str], others: Sequence[tuple[str, ShownFinding]], room: int
+) -> tuple[list[tuple[str, list[str]]], bool]:
+    """Return the causes and the doubts in `room` lines, and whether a cause was cut for that.
+
+    The doubts share a passage. A cause has its names and figures in its clauses, so its summary goes first.
+    """
+    width, brief = page.fact_width, page.scaled(2)
+    causes = [(label, each) for label, each in others if each.status not in (Effect.UNKNOWN, Effect.CLEARED)]
+    doubts = "; ".join(
+        each.summary if each.is_about_unread else each.text
+        for _, each in others
+        if each.status is Effect.UNKNOWN
+    )
+
+    def passages(most: int | None) -> Iterator[tuple[str, list[str]]]:
+        yield (
+            "Because",
+            [line for each in clauses for line in wrapped(each, width, most and max(most, brief + 1))],
+        )
+        for label, each in causes[:_MOST_OTHERS]:
+            is_brief = len(wrapped(each.text, width)) <= min(most or brief, brief)
+            yield label, wrapped(each.text if is_brief else each.details, width, most)
+        yield _DOUBTS, wrapped(doubts, width, min(most or brief, brief))
+
+    for most in (None, *range(room, 0, -1)):
+        if sum(len(lines) for _, lines in passages(most)) <= room:
+            return list(passages(most)), most is not None or len(causes) > _MOST_OTHERS
+    (_, first), *further = found = list(passages(1))
+    left = max(room - sum(len(lines) for _, lines in further), 1)
+    if len(first) > left:
+        first[left - 1 :] = [shortened("; ".join(first[left - 1 :]), width)]
+    return found, True
 
 
-def add_quotes(page: TextLines, answer: Explanation, *, is_whole: bool) -> None:
-    """What other programs said. A message stays in one line, so that it can be searched for."""
+def add_quotes(page: TextLines, answer: Explanation, room: Room | None, *, exact: bool) -> None:
+    """Add what other programs said; without a `room`, all of it."""
 
-    def message(text: str, most: int = _LONGEST_QUOTE) -> tuple[str, str]:
-        return text if is_whole else " ".join(cut_message(text, most).splitlines()), FAINT
+    def add(label: str, lead: str, message: str, *, is_warning: bool = False) -> None:
+        if room is None:
+            page.quote(label, lead, message)
+            return
+        longest, most = (_LONGEST_WARNING, room.warning) if is_warning else (_LONGEST_QUOTE, room.quote)
+        page.quote(label, lead, " ".join(cut_message(message, longest).splitlines()), page.scaled(most))
 
-    quotes = dict(list(quotes_of(answer).items())[: None if is_whole else 1])
+    quotes = dict(list(quotes_of(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():
-        who = f"{quote.by}, since {quote.since}" if quote.since else quote.by
+        who = ", ".join(filter(None, (quote.by, lasting(answer, quote.since, exact=exact))))
         page.labelled("Said by", "; ".join(filter(None, (who, opinion))))
-        page.fact("", message(quote.message))
+        if quote.message:
+            add("", "", quote.message)
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
     warnings = warnings_beside(answer, quotes, answer.summary if has_message else "")
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
-    if has_message:
-        page.fact("Message", message(answer.summary))
-    elif is_unsaid and answer.waiting_since is not None and not warnings and not has_nodes:
+    if has_message and answer.summary:
+        add("Message", "", answer.summary)
+    elif is_unsaid and not has_message and answer.waiting_since is not None and not (warnings or has_nodes):
         page.fact("Said by", "no message of its scheduler was found")
-    for number, (about, each) in enumerate(warnings[: None if is_whole else _MOST_WARNINGS]):
-        lead = shortened(f"{about}: {each.reason}" if each.reason else about, _WIDTH)
-        page.labelled("" if number else "Warnings", f"{lead}: ", message(each.message, _LONGEST_WARNING))
+    for number, (about, each) in enumerate(warnings[: None if room is None else _MOST_WARNINGS]):
+        lead = f"{about}: {each.reason}: " if each.reason else f"{about}: "
+        add("" if number else "Warnings", lead, each.message, is_warning=True)
 
 
 def add_remedies(
@@ -106,49 +157,51 @@ def add_remedies(
     The first remedy is always there. If it `must_fit` and does not, it lacks its commands.
     """
     remedies, shown = remedies_of(answer), 0
-    policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in remedy_lines(each)]
+    width, usual = page.fact_width, page.scaled(USUAL_LINES)
+    policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in remedy_lines(each, width)]
     first_to_stop = next((each for each in remedies if each.loses), None)  # it names who has the room
-    limit = _limit_of_search(answer, is_whole=is_whole)
+    limit = _limit_of_search(answer, width, is_whole=is_whole)
     for remedy in remedies:
         if shown and remedy.kind == USE_POLICY:
             continue
-        lines = list(remedy_lines(remedy))
+        lines = list(remedy_lines(remedy, width))
         length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + len(limit)
         length += len(policy) if shown else 0
         is_spare = shown >= _MOST_REMEDIES and remedy is not first_to_stop
-        if not is_whole and (is_spare or length > USUAL_LINES):
+        if not is_whole and (is_spare or length > usual):
             if shown:
                 break  # a later remedy does more harm, so it does not take the place of this one
             if must_fit:
-                lines = _without_commands(remedy, USUAL_LINES - len(page.lines) - 1 - len(limit))
+                lines = _without_commands(remedy, width, usual - len(page.lines) - 1 - len(limit))
         page.passage("" if shown else "Would help", lines)
         shown += 1
-    if policy and (is_whole or (shown and len(page.lines) + len(policy) + 1 + len(limit) <= USUAL_LINES)):
+    if policy and (is_whole or (shown and len(page.lines) + len(policy) + 1 + len(limit) <= usual)):
         page.passage("", policy)
         shown += 1
     if not remedies:
         none = why_no_help(answer) if searched else "not searched for, since --deadline is 0"
-        page.passage("Would help", wrapped(none, _WIDTH, None if is_whole else 3))
+        page.passage("Would help", wrapped(none, width, None if is_whole else page.scaled(3)))
     page.passage("", limit)
     return len(remedies) - shown
 
 
-def _limit_of_search(answer: Explanation, *, is_whole: bool) -> list[str]:
+def _limit_of_search(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
     if not answer.would_help_cut_off:
         return []
     left = what_was_not_tried(answer)
-    named = wrapped(left, _WIDTH, None if is_whole else 1) if left else []
-    return ["the search for more reached its limit; --deadline extends it", *named]
+    named = wrapped(left, width, None if is_whole else 1) if left else []
+    return [*wrapped("the search for more reached its limit; --deadline extends it", width), *named]
 
 
-def remedy_lines(remedy: HelpfulChange) -> Iterable[str]:
-    yield from wrapped(f"{remedy.change} ({result_of(remedy)})", _WIDTH)
-    yield from (f"  {each}" for each in remedy.commands)
+def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
+    yield from wrapped(f"{remedy.change} ({result_of(remedy)})", width, hang=2)
+    yield from (Command(f"  {each}") for each in remedy.commands)
 
 
-def _without_commands(remedy: HelpfulChange, most: int) -> list[str]:
+def _without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
     """The result of its test is never cut off."""
-    lines = wrapped(f"{remedy.change} ({result_of(remedy)})", _WIDTH)
+    lines = wrapped(f"{remedy.change} ({result_of(remedy)})", width, hang=2)
     if len(lines) <= most:
         return lines
-    return [*wrapped(remedy.change, _WIDTH, max(most - 1, 1)), shortened(f"({result_of(remedy)})", _WIDTH)]
+    change = wrapped(remedy.change, width, max(most - 1, 1), hang=2)
+    return [*change, shortened(f"  ({result_of(remedy)})", width)]

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from rich.filesize import decimal
 
-from ganger.cli.console import print_table
+from ganger.cli.text.tables import print_table
 from ganger.store.retention.sizes import RowsSize, StoreSize
 
 

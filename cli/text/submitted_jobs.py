@@ -28,7 +28,7 @@ def verdict_of_all(jobs: Sequence[SubmittedJob]) -> str:
 
 def add_submitted(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str, Cell]]) -> None:
     """Add the verdict of `job`, its causes, further `facts` with their labels, and its remedies."""
-    page.line(_verdict(job))
+    page.line(_verdict(job), hang=4)
     causes = [each for each in job.findings if each.status is not Effect.UNKNOWN]
     rows: list[tuple[str, Cell]] = [("Because", clause) for each in causes[:1] for clause in each.clauses]
     rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
@@ -37,7 +37,11 @@ def add_submitted(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str,
     rows += [("Assumed", sentence) for sentence in job.assumed]
     rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
     remedies = distinct_remedies(job.would_help)
-    rows += [("Would help", line) for each in remedies[:_MOST_REMEDIES] for line in remedy_lines(each)]
+    rows += [
+        ("Would help", line)
+        for each in remedies[:_MOST_REMEDIES]
+        for line in remedy_lines(each, page.fact_width)
+    ]
     if job.would_help_cut_off:
         rows.append(("Would help", f"the search{' for more' if remedies else ''} reached its limit"))
     if len(remedies) > _MOST_REMEDIES:

@@ -1,11 +1,11 @@
-"""A cluster over time as text, 80 columns wide: charts of resources, and what happened to an object."""
+"""A cluster over time as text: charts of resources, and what happened to an object."""
 
-from collections.abc import Iterator, Sequence
-from textwrap import wrap
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from rich.text import Text
 
+from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import FAINT, LABEL, TextLines
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.resources import CPU, MEMORY
@@ -14,7 +14,7 @@ from ganger.domain.kube.wording import gpu_figure, so_many
 from ganger.queries.past.holding import SCHEDULED, AttemptInTime, NodesHeld
 from ganger.queries.past.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
-COLUMNS: Final = 65
+_MOST_MOMENTS: Final = 65
 """The most moments that a chart shows, one a column."""
 
 
@@ -38,9 +38,14 @@ _DAY: Final = 86_400 * SECOND
 _NOTHING: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
-def render_timeline(found: Timeline, signs: Signs = BLOCKS) -> Text:
+def moments_on(screen: Screen) -> int:
+    """Return how many moments a chart can show on `screen`."""
+    return min(_MOST_MOMENTS, screen.width - _LABEL_WIDTH)
+
+
+def render_timeline(found: Timeline, signs: Signs = BLOCKS, screen: Screen = PIPE) -> Text:
     """`found` as text. What is in use is shown as a share of what nodes have, what waits of its maximum."""
-    page = TextLines()
+    page = TextLines(screen)
     page.line(_title(found))
     for name, amounts in _charts(found):
         if len(found.moments) > 1:
@@ -50,7 +55,7 @@ def render_timeline(found: Timeline, signs: Signs = BLOCKS) -> Text:
     if found.attempts:
         _attempts(page, found)
     if len(found.moments) > 1:
-        page.line(" " * _LABEL_WIDTH, (_axis(found), FAINT))
+        _lines(page, "", [_axis(found, page.width - _LABEL_WIDTH)], FAINT)
     end = found.moments[-1]
     page.line(
         f"At the end, {so_many(end.gangs.running, 'gang')} and {so_many(end.pods.running, 'Pod')} run, "
@@ -61,8 +66,7 @@ def render_timeline(found: Timeline, signs: Signs = BLOCKS) -> Text:
         _held(page, found, signs)
     for note in found.notes:
         page.gap()
-        for line in wrap(note, _LABEL_WIDTH + COLUMNS, break_on_hyphens=False):
-            page.line((line, FAINT))
+        page.line((note, FAINT))
     return page.text()
 
 
@@ -103,10 +107,10 @@ def _chart(page: TextLines, name: str, amounts: Sequence[ResourceInTime | GpusIn
         _lines(page, f"waiting {_short(name, most)}", _rows(heights, low, signs), _WAITING)
 
 
-def _lines(page: TextLines, label: str, rows: Iterator[str], style: str) -> None:
+def _lines(page: TextLines, label: str, rows: Iterable[str], style: str) -> None:
     """Lines of a chart; the label stands at the height that it names, the upper end."""
     for row in rows:
-        page.line((label.rjust(_LABEL_WIDTH - 1), FAINT), " ", (row, style))
+        page.add_as_it_is(Text.assemble((label.rjust(_LABEL_WIDTH - 1), FAINT), " ", (row, style)))
         label = ""
 
 
@@ -136,7 +140,7 @@ def _rounded(amount: float, unit: int) -> str:
     return f"{amount / unit:.1f}".removesuffix(".0") if amount < 10 * unit else str(round(amount / unit))
 
 
-def _axis(found: Timeline) -> str:
+def _axis(found: Timeline, width: int) -> str:
     """The times of some columns; each begins with a line at its column."""
     moments = found.moments
     span = parse_rfc3339(moments[-1].time) - parse_rfc3339(moments[0].time)
@@ -149,7 +153,7 @@ def _axis(found: Timeline) -> str:
         first, last = 11, 16 if step >= 60 * SECOND else 19
     every = last - first + 3
     axis = ""
-    for column in range(0, len(moments) - 1, every):
+    for column in range(0, min(len(moments) - 1, max(width, len(moments)) - (last - first)), every):
         axis = f"{axis.ljust(column)}|{moments[column].time[first:last].replace('T', ' ')}"
     return axis
 
@@ -167,7 +171,7 @@ def _attempts(page: TextLines, found: Timeline) -> None:
     count = len(found.attempts) + found.more_attempts
     page.line((str(found.object), LABEL), f"  {so_many(count, 'attempt')}: x not scheduled, S scheduled")
     if len(found.moments) > 1:
-        page.line(("attempts".rjust(_LABEL_WIDTH - 1), FAINT), " ", "".join(marks))
+        _lines(page, "attempts", ["".join(marks)], "")
 
 
 def _column(found: Timeline, attempt: AttemptInTime) -> int:
@@ -183,7 +187,7 @@ def _held(page: TextLines, found: Timeline, signs: Signs) -> None:
     shown = sorted(by_size[:_MOST_HELD])
     page.line((f"Jobs which had {found.held[0].resource} on the nodes that it could use", LABEL))
     for each in shown:
-        page.line("  ", (bars[each], _IN_USE), f"  {_job(found.held[each])}")
+        page.beside(Text.assemble("  ", (bars[each], _IN_USE), "  "), Text(_job(found.held[each])))
     more = len(bars) + found.more_held - len(shown)
     if more:
         page.line(f"  and {more} more, which `-o json` lists")

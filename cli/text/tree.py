@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, plain
+from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
+from ganger.cli.text.tables import add_table
 from ganger.domain.explaining.figures import TreeNode
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP
 
-_WIDTH = 108
 _OTHERS = 2
 """Below each group, so many kinds of groups are shown that are not on the path to the cause."""
 
@@ -32,20 +32,8 @@ class _AlwaysShown(NamedTuple):
 
 def add_tree(page: TextLines, tree: TreeNode, *, path: Sequence[str], target: str) -> None:
     """Add `tree` to `page`, with marks for the `path` to the cause."""
-    headers: list[Cell] = [(head, FAINT) for head in ("group", "needs", "has", "run", "fit", "")]
-    rows = [headers, *_rows(tree, _AlwaysShown(path, target), depth=0)]
-    page.columns(_fitting(rows), align="<<>>><")
-
-
-def _fitting(rows: list[list[Cell]]) -> list[list[Cell]]:
-    """`rows`, with the last column shortened if lines are too long."""
-    widths = [max(len(plain(row[column])) for row in rows) for column in range(len(rows[0]) - 1)]
-    left = max(_WIDTH - sum(widths) - 3 * len(widths) - 2, 24)
-    for row in rows:
-        text = plain(row[-1])
-        if len(text) > left:
-            row[-1] = f"{text[: left - 1].rstrip(' ,:')}…"
-    return rows
+    rows = list(_rows(tree, _AlwaysShown(path, target), depth=0))
+    add_table(page, ("group", "needs", "has", "run", "fit", ""), rows, align="<<>>>~")
 
 
 def _rows(node: TreeNode, always: _AlwaysShown, *, depth: int) -> Iterator[list[Cell]]:

@@ -6,9 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec.structs import replace
 from rich.text import Text
 
-from ganger.cli.console import STYLES
+from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
 from ganger.cli.text.submitted_jobs import add_submitted, verdict_of_all
+from ganger.cli.text.tables import add_table
 from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
@@ -40,12 +41,14 @@ _EFFECTS = {
 }
 
 
-def render_whatif(whole: WhatIf, *, all_waiting: bool = False, needs_job: bool = False) -> Text:
+def render_whatif(
+    whole: WhatIf, *, all_waiting: bool = False, needs_job: bool = False, screen: Screen = PIPE
+) -> Text:
     """`whole` as text. With `all_waiting`, each job that still waits is named.
 
     If the question `needs_job` and there is none, the first line says so.
     """
-    page, found = TextLines(), about_others(whole)
+    page, found = TextLines(screen), about_others(whole)
     if needs_job and not whole.submitted:
         page.line(NO_JOB)
     if len(whole.submitted) > 1:
@@ -57,32 +60,30 @@ def render_whatif(whole: WhatIf, *, all_waiting: bool = False, needs_job: bool =
     if effects := _effects_on_others(found):
         page.line(effects)
     page.gap()
-    page.line(("What if  ", LABEL), listed(found.changes, what="changes") or "no change")
-    page.line(("Fork     ", LABEL), _fork(found))
+    page.line(("What if  ", LABEL), listed(found.changes, what="changes") or "no change", hang=9)
+    page.line(("Fork     ", LABEL), _fork(found), hang=9)
     for line in _log(found.recorded):
-        page.line(("Log      ", LABEL), line)
+        page.line(("Log      ", LABEL), line, hang=9)
     page.gap()
     for line in admission_lines(whole, found.admissions):
-        page.line(line)
+        page.line(line, hang=4)
     if found.admissions:
         page.gap()
     if drained := [_drained_row(each) for each in found.jobs if each.evicted]:
-        page.columns([[("JOB", LABEL), ("EVICTED", LABEL), ("THEN", LABEL)], *drained], align="<<<", indent=0)
+        add_table(page, ("JOB", "EVICTED", "THEN"), drained, align="<<~", indent=0)
         page.gap()
     if others := list(_rows(found)):
-        rows: list[list[Cell]] = [[("OBJECT", LABEL), ("WITHOUT CHANGE", LABEL), ("WITH CHANGE", LABEL)]]
-        rows += others
-        page.columns(rows, align="<<<", indent=0)
+        add_table(page, ("OBJECT", "WITHOUT CHANGE", "WITH CHANGE"), others, align="<~~", indent=0)
         page.gap()
     warnings = warnings_of(found)
     for warning in warnings:
-        page.line(warning)
+        page.line(warning, hang=4)
     if waiting := list(_still_waiting(found, every=all_waiting)):
         if warnings:
             page.gap()
         page.line(("Still waiting", LABEL))
         for line in waiting:
-            page.line(f"  {line}")
+            page.line(f"  {line}", hang=4)
     text = page.text()
     text.rstrip()
     return text

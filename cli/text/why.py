@@ -3,15 +3,18 @@
 from msgspec import UNSET
 from rich.text import Text
 
+from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import FAINT, LABEL, SHORT, Cell, TextLines, listed, wrapped
 from ganger.cli.text.short_answer import (
-    LINES_OF_CAUSES,
+    ROOMS,
     USUAL_LINES,
+    Room,
     add_causes,
     add_headline,
     add_quotes,
     add_remedies,
 )
+from ganger.cli.text.tables import add_table
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
 from ganger.domain.explaining.figures import (
@@ -27,26 +30,36 @@ from ganger.domain.explaining.figures import (
 )
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import without_zeros
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.queries.why.answer.explanation import Explanation
 from ganger.queries.why.answer.headline import headline_of, is_in_doubt, pod_counts, quotes_of
-from ganger.queries.why.answer.wait_lines import holder_lines, overtakers_line, tried_when, waiting_line
+from ganger.queries.why.answer.wait_lines import (
+    holder_lines,
+    moment_in_words,
+    overtakers_line,
+    tried_when,
+    waiting_line,
+)
 
 _MOST_NODES = 10
-_WIDTH = 104
 
 
-def render_why(explanation: Explanation, *, level: int = 1, searched: bool = True) -> Text:
+def render_why(
+    explanation: Explanation, *, level: int = 1, searched: bool = True, screen: Screen = PIPE
+) -> Text:
     """`explanation` as text, with the details of `level`. `searched`: for what would help."""
-    page = _one_line(explanation) if level == 0 else _whole(explanation, level, searched=searched)
-    is_short = len(page.lines) <= USUAL_LINES and not is_in_doubt(explanation)
-    if level == 1 and not is_short:
+    page = TextLines(screen)
+    if level == 0:
+        _add_one_line(page, explanation)
+    else:
+        _add_whole(page, explanation, level, searched=searched)
+    usual = page.scaled(USUAL_LINES)
+    if level == 1 and (len(page.lines) > usual or is_in_doubt(explanation)):
         whole, left_out = page, 0
-        for room in LINES_OF_CAUSES:
-            page = TextLines()
-            left_out = _add_answer(page, explanation, is_whole=False, searched=searched, room=room)
-            if len(page.lines) < USUAL_LINES:
+        for room in ROOMS:
+            page = TextLines(screen)
+            left_out = _add_answer(page, explanation, room, searched=searched)
+            if len(page.lines) < usual:
                 break
         if page.lines != [line for line in whole.lines if line.plain]:
             changes = f"{so_many(left_out, 'more change')} that would help, and " if left_out else ""
@@ -56,69 +69,71 @@ def render_why(explanation: Explanation, *, level: int = 1, searched: bool = Tru
     return text
 
 
-def _one_line(answer: Explanation) -> TextLines:
+def _add_one_line(page: TextLines, answer: Explanation) -> None:
     """The headline. For a Pod or a group, also what its scheduler says, or why it does not run."""
-    page = TextLines()
     add_headline(page, answer)
     if answer.job is None and answer.placed and is_in_doubt(answer):
         page.fact("Because", answer.findings[0].details)
     elif answer.job is None:
-        page.line("  ", answer.summary or answer.note)
+        _add_summary(page, answer)
     for gap in answer.not_watched or ():
         page.fact("Out of date?", gap)
-    return page
+
+
+def _add_summary(page: TextLines, answer: Explanation) -> None:
+    """Add the message of the scheduler, which is a quote, or else the note."""
+    is_quote = bool(answer.summary) and page.screen.is_pipe
+    page.beside(Text("  "), Text(answer.summary or answer.note), wraps=not is_quote)
 
 
 def _add_answer(
-    page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, room: int = 0
+    page: TextLines, answer: Explanation, room: Room | None, *, searched: bool, exact: bool = False
 ) -> int:
-    """Add what comes before the details. Returns how many remedies are left out."""
-    in_doubt, most = is_in_doubt(answer), None if is_whole else 2
+    """Add what comes before the details; without a `room`, uncut. Returns how many remedies are left out."""
+    is_whole = room is None
+    in_doubt, most = is_in_doubt(answer), None if is_whole else page.scaled(2)
     add_headline(page, answer)
     if answer.job is None and not in_doubt:
-        page.line("  ", answer.summary or answer.note)
-    page.fact("Pods", pod_counts(answer))
+        _add_summary(page, answer)
+    counts = "Pods", pod_counts(answer)
     if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
-        page.fact(*_members(answer.quorum))
-    add_causes(page, answer, is_whole=is_whole, room=room)
+        counts = _members(answer.quorum)
+    add_causes(page, answer, counts, room)
     if in_doubt:
-        add_quotes(page, answer if is_whole else answer.before or answer, is_whole=is_whole)
+        add_quotes(page, answer if is_whole else answer.before or answer, room, exact=exact)
     if in_doubt and answer.verdict is VerdictKind.DELETED and not is_whole:
-        page.passage("Now", wrapped(answer.note, _WIDTH, most))
+        page.passage("Now", wrapped(answer.note, page.fact_width, most))
     if answer.evicted is not None and not is_whole:
-        page.labelled(*_evicted(answer.evicted))
-    page.passage("Out of date?", wrapped("; ".join(answer.not_watched or ()), _WIDTH, most))
+        page.labelled(*_evicted(answer, answer.evicted, exact=False))
+    page.passage("Out of date?", wrapped("; ".join(answer.not_watched or ()), page.fact_width, most))
     if not in_doubt or answer.verdict is VerdictKind.DELETED:
         return 0
-    return add_remedies(
-        page, answer, is_whole=is_whole, searched=searched, must_fit=room == LINES_OF_CAUSES[-1]
-    )
+    return add_remedies(page, answer, is_whole=is_whole, searched=searched, must_fit=room == ROOMS[-1])
 
 
-def _whole(answer: Explanation, level: int, *, searched: bool) -> TextLines:
-    page = TextLines()
-    _add_answer(page, answer, is_whole=True, searched=searched)
+def _add_whole(page: TextLines, answer: Explanation, level: int, *, searched: bool) -> None:
+    _add_answer(page, answer, None, searched=searched, exact=level > 1)
     page.gap()
     if level > 1 or answer.job is None or is_in_doubt(answer):
-        _details(page, answer, past=False)
+        _details(page, answer, past=False, exact=level > 1)
     if (before := answer.before) is not None:
-        then = TextLines(indent=2)
+        then = TextLines(page.screen, indent=2)
         then.line((before.object.title, LABEL), f" was {before.verdict} at position {before.at.position}")
         if is_in_doubt(before):
-            add_quotes(then, before, is_whole=True)
+            add_quotes(then, before, None, exact=level > 1)
         else:
-            then.line("  ", before.summary or before.note)
+            _add_summary(then, before)
         then.gap()
-        _details(then, before, past=True)
+        _details(then, before, past=True, exact=level > 1)
         page.gap()
         page.add(then)
-    return page
 
 
-def _details(page: TextLines, answer: Explanation, *, past: bool) -> None:
+def _details(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -> None:
+    """Add the details, with `exact` times or with ages."""
     if answer.job is None and not is_in_doubt(answer):
         page.fact("Then" if past else "Now", answer.note if answer.summary else "")
-    _status(page, answer, past=past)
+    _status(page, answer, past=past, exact=exact)
     _refusal(page, answer)
     _places(page, answer)
     _capacity(page, answer)
@@ -127,7 +142,7 @@ def _details(page: TextLines, answer: Explanation, *, past: bool) -> None:
 # Status
 
 
-def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
+def _status(page: TextLines, explanation: Explanation, *, past: bool, exact: bool) -> None:
     in_doubt = is_in_doubt(explanation)
     if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
@@ -139,12 +154,12 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
     ):
         page.fact("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
-        queued = title(explanation.entity), waiting_line(explanation)
+        queued = title(explanation.entity), waiting_line(explanation, exact=exact)
         page.fact("Queued as", ", ".join(filter(None, queued)))
     else:
-        page.fact("Waits", waiting_line(explanation))
-    page.passage("Used by", holder_lines(explanation))
-    page.fact("Overtaken by", overtakers_line(explanation))
+        page.fact("Waits", waiting_line(explanation, exact=exact))
+    page.passage("Used by", holder_lines(explanation, exact=exact))
+    page.fact("Overtaken by", overtakers_line(explanation, exact=exact))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
         page.fact("Missing", listed(explanation.quorum.missing))
         page.fact(*_members(explanation.quorum))
@@ -153,23 +168,27 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool) -> None:
     if explanation.lane != "unschedulable":  # there the note is more precise
         page.fact("Tried when", tried_when(explanation.woken_by))
     if explanation.attempt is not None and explanation.before is None:
-        page.fact("Attempt", *_attempt(explanation.attempt))
+        page.fact("Attempt", *_attempt(explanation, explanation.attempt, exact=exact))
     page.fact("No details", explanation.not_repeated or "")
     if explanation.evicted is not None:
-        page.fact(*_evicted(explanation.evicted))
-        page.fact("", (explanation.evicted.message, FAINT))
+        page.fact(*_evicted(explanation, explanation.evicted, exact=exact))
+        if explanation.evicted.message:
+            page.quote("", "", explanation.evicted.message)
         page.fact("", explanation.evicted.because)
     if explanation.since is not None and explanation.verdict is not VerdictKind.DELETED:
         scheduled = explanation.object.kind in ("Pod", "PodGroup", "CompositePodGroup")
-        page.fact("Since" if scheduled else "Created", without_zeros(explanation.since))
+        page.fact(
+            "Since" if scheduled else "Created",
+            moment_in_words(explanation, explanation.since, exact=exact).removeprefix("at "),
+        )
 
 
-def _evicted(evicted: Eviction) -> tuple[str, str]:
-    by, at = title(evicted.by), without_zeros(evicted.time)
+def _evicted(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:
+    by, at = title(evicted.by), moment_in_words(answer, evicted.time, exact=exact)
     if evicted.released:
-        return "Released", f"for {by} at {at}: its gang stayed below its minimum"
+        return "Released", f"for {by} {at}: its gang stayed below its minimum"
     pod = f"Pod {evicted.pod.rpartition('/')[2]} " if evicted.pod else ""
-    return "Preempted", f"{pod}by {by} at {at}, attempt at position {evicted.attempt_position}"
+    return "Preempted", f"{pod}by {by} {at}, attempt at position {evicted.attempt_position}"
 
 
 def _members(quorum: Quorum) -> tuple[str, str]:
@@ -197,16 +216,17 @@ def _ahead(page: TextLines, line: QueuePlace) -> None:
         return
     page.fact("Ahead", f"{line.place - 1} of {line.length} in the active queue")
     rows: list[list[Cell]] = [[title(each.entity), (each.because, FAINT)] for each in line.ahead]
-    page.columns(rows, align="<<", indent=4)
+    add_table(page, (), rows, align="<~", indent=4)
     if line.place - 1 > len(rows):
         page.line("    ", (f"and {line.place - 1 - len(rows)} more", FAINT))
 
 
-def _attempt(attempt: Attempt) -> tuple[Cell, ...]:
+def _attempt(answer: Explanation, attempt: Attempt, *, exact: bool) -> tuple[Cell, ...]:
     same = attempt.findings_position != attempt.position
     found = f", same result as at position {attempt.findings_position}" if same else ""
+    when = moment_in_words(answer, attempt.time, exact=exact).removeprefix("at ")
     return (
-        f"{attempt.number} at position {attempt.position}, {without_zeros(attempt.time)}",
+        f"{attempt.number} at position {attempt.position}, {when}",
         (f" (based on position {attempt.snapshot_position}, {attempt.scheduler}{found})", FAINT),
     )
 
@@ -283,13 +303,13 @@ def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
             "  ", (f"{len(shape.pods)} Pods do not fit on any node{where}", LABEL), f": {listed(shape.pods)}"
         )
     if shape.message.partition(". ")[0] not in said:
-        page.line("    ", shape.message)
+        page.beside(Text("    "), Text(shape.message), wraps=not page.screen.is_pipe)
     for obstacle in shape.obstacles:
         page.line("    ", obstacle)
     if shape.nodes:
         page.gap()
-        headers: list[Cell] = [(head, FAINT) for head in ("nodes", "reason", "filter", "examples")]
-        page.columns([headers, *map(_reason, shape.nodes)], align="><<<", indent=4)
+        headers = ("nodes", "reason", "filter", "examples")
+        add_table(page, headers, list(map(_reason, shape.nodes)), align=">~<~", indent=4)
     if shape.resources:
         page.gap()
         if fitted:
@@ -297,10 +317,9 @@ def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
         heads = ["requested", "resource", "free on best node", f"free{where or ' in cluster'}"]
         if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
             heads.append("free on nodes it may not use")
-        headers = [(head, FAINT) for head in heads]
         scarce_first = sorted(shape.resources, key=lambda figures: not _is_scarce(figures))
         rows = [_figures(figures, elsewhere=elsewhere) for figures in scarce_first]
-        page.columns([headers, *rows], align="><>>>"[: len(heads)], indent=4)
+        add_table(page, heads, rows, align="><>>>"[: len(heads)], indent=4)
 
 
 def _reason(reason: Reason) -> list[Cell]:
@@ -341,7 +360,7 @@ def _places(page: TextLines, explanation: Explanation) -> None:
             ]
             for place in shown
         ]
-        page.columns(rows, align="<><", indent=4)
+        add_table(page, (), rows, align="~>~", indent=4)
         if len(explanation.bound) > len(shown):
             page.line("    ", (f"and {len(explanation.bound) - len(shown)} more nodes", FAINT))
 
@@ -350,12 +369,11 @@ def _capacity(page: TextLines, explanation: Explanation) -> None:
     if not explanation.capacity:
         return
     page.gap()
-    rows: list[list[Cell]] = [[(head, FAINT) for head in ("resource", "allocatable", "used", "free")]]
-    rows += [
+    rows: list[list[Cell]] = [
         [
             each.name,
             *(readable_quantity(each.name, amount) for amount in (each.allocatable, each.used, each.free)),
         ]
         for each in explanation.capacity
     ]
-    page.columns(rows, align="<>>>")
+    add_table(page, ("resource", "allocatable", "used", "free"), rows, align="<>>>")

@@ -2,7 +2,8 @@
 
 from collections.abc import Sequence
 
-from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
+from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
+from ganger.cli.text.tables import add_table
 from ganger.domain.explaining.figures import (
     AlikeNodes,
     EvictedUnit,
@@ -27,11 +28,8 @@ def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
         page.gap()
         result = f": {len(domains)} domains of {domains[0].key}, the group fits in none"
         page.line("  ", (title(group), LABEL), result)
-        page.columns(
-            [_headers("domain", "nodes", "fit", "free", "needed", "why"), *map(_placement, domains)],
-            align="<>>>><",
-            indent=4,
-        )
+        headers = ("domain", "nodes", "fit", "free", "needed", "why")
+        add_table(page, headers, list(map(_placement, domains)), align="<>>>>~", indent=4)
 
 
 def _placement(each: Placement) -> list[Cell]:
@@ -51,9 +49,9 @@ def add_look(page: TextLines, look: NodeOverview) -> None:
     page.line(
         "  ", (look.pod, LABEL), f" requests {requests or 'nothing'}; {nodes}{where} when it was tried:"
     )
-    headers = _headers("nodes", "which", *(f"{name} free" for name in look.requests), "verdict")
+    headers = ("nodes", "which", *(f"{name} free" for name in look.requests), "verdict")
     sides = ">" * len(look.requests)
-    page.columns([headers, *map(_equal, look.alike)], align=f"><{sides}<", indent=4)
+    add_table(page, headers, list(map(_equal, look.alike)), align=f">~{sides}~", indent=4)
     if look.chosen is not None:
         page.line("    ", _choice(look))
     if look.nodes:
@@ -97,10 +95,10 @@ def _every_node(page: TextLines, look: NodeOverview) -> None:
     page.gap()
     plugins = list(look.weights) if any(each.scores is not None for each in look.nodes) else []
     totals = ["total", *(f"{plugin} x{look.weights[plugin]}" for plugin in plugins)] if plugins else []
-    headers = _headers("node", *(f"{name} free" for name in look.requests), *totals, "verdict")
+    headers = ("node", *(f"{name} free" for name in look.requests), *totals, "verdict")
     sides = ">" * (len(look.requests) + len(totals))
     rows = [_node(each, plugins) for each in look.nodes]
-    page.columns([headers, *rows], align=f"<{sides}<", indent=4)
+    add_table(page, headers, rows, align=f"<{sides}~", indent=4)
 
 
 def _node(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
@@ -117,15 +115,13 @@ def add_preemption(page: TextLines, preemption: Preemption) -> None:
     if preemption.units:
         page.gap()
         page.line("  ", ("Candidates for preemption", LABEL), ", most important first")
-        headers = _headers("", "unit", "priority", "Pods", "nodes", "result")
-        page.columns([headers, *map(_unit, preemption.units)], align="><>><<", indent=4)
+        headers: Sequence[str] = ("", "unit", "priority", "Pods", "nodes", "result")
+        add_table(page, headers, list(map(_unit, preemption.units)), align=">~>>~~", indent=4)
     if preemption.candidates:
         page.gap()
         page.line("  ", ("Candidate nodes for preemption", LABEL), ", best first")
-        headers = _headers(
-            "node", "victims", "highest priority", "budgets violated", "why worse than the one before"
-        )
-        page.columns([headers, *map(_candidate, preemption.candidates)], align="<<>><", indent=4)
+        headers = ("node", "victims", "highest priority", "budgets violated", "why worse than the one before")
+        add_table(page, headers, list(map(_candidate, preemption.candidates)), align="<~>>~", indent=4)
 
 
 def _unit(unit: EvictedUnit) -> list[Cell]:
@@ -148,7 +144,3 @@ def _candidate(each: PreemptionCandidate) -> list[Cell]:
         str(each.broken_budgets),
         each.worse_by or "",
     ]
-
-
-def _headers(*headers: str) -> list[Cell]:
-    return [(head, FAINT) for head in headers]

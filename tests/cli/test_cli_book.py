@@ -388,7 +388,7 @@ def test_a_trace_is_simulated_into_the_store(folder: Path, ganger: Ganger, golde
     golden("simulate", result.out)
     unused, hint = result.err.splitlines()
     assert unused == "trace/jobs.csv: columns that are not used: gpu_milli, class, state"
-    assert hint.startswith("Try: ganger why PodGroup/second --at ")
+    assert hint.startswith("Try: `ganger why PodGroup/second --at ")
     assert ganger("replay").code == 0
     assert "not empty" in ganger.error("simulate", "trace")
 

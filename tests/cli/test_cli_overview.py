@@ -43,7 +43,7 @@ def test_a_job_is_listed_if_it_has_not_started(ganger, folder, name):
     assert listed.code == case["exit"]
 
 
-def test_the_list_is_a_table_of_120_columns(ganger, folder):
+def test_the_list_is_a_table_with_whole_names(ganger, folder):
     saved = json.dumps({"apiVersion": "v1", "kind": "List", "items": report("taint")})
     name = next(each["metadata"]["name"] for each in report("taint") if each["kind"] == "Job")
     (folder / "cluster.json").write_text(saved.replace(f'"{name}"', f'"{name}{"-long" * 11}"'))
@@ -52,7 +52,7 @@ def test_the_list_is_a_table_of_120_columns(ganger, folder):
     assert head.split() == ["JOB", "AGE", "GPUS", "STAGE", "CAUSE"]
     assert re.match(rf"job/\S+ +\d+[smhd]\w* +{item['gpus']} +scheduling +\w", row)
     assert item["gpus"] > 0
-    assert len(row) <= 120
+    assert row.split()[0].endswith("-long" * 11)
 
 
 @pytest.mark.parametrize("asked", ["-A", "llm"])

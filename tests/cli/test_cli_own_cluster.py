@@ -84,9 +84,9 @@ def test_what_changed_between_two_files(ganger: Ganger, folder: Path) -> None:
     second = dump(folder / "second.yaml", *NODES, node("n2", gpu=8), *GANG[:2])
     told = ganger("diff", "--from", first, "--to", second)
     assert told.code == 1
-    assert "1 created, 1 deleted" in told.out
-    assert "+   Node/n2" in told.out
-    assert "-   Pod/default/llama-1" in told.out
+    assert "1 created, 1 deleted" in told.unwrapped
+    assert "+  Node/n2" in told.out
+    assert "-  Pod/default/llama-1" in told.out
     assert "Node/n1" not in told.out
     assert ganger("diff", "--from", first, "--to", first).code == 0
 

@@ -7,7 +7,7 @@ import json
 import pytest
 import yaml
 
-from ganger.cli.text.report import report_csv, report_lines
+from ganger.cli.text.report import render_report, report_csv
 from ganger.queries.report.report import report_of
 from ganger.queries.report.rows import JobRow, Projection
 from ganger.store.engine import schema_versions
@@ -74,7 +74,9 @@ def test_a_name_stays_text(name):
     report = report_of(Projection(0, 1, [JobRow("id", name, name, name, name, 1, 0)], []), by="job")
     (row,) = csv.DictReader(report_csv(report, "job").split("\n"))
     assert [row[each][0] for each in ("name", "namespace", "kind", "queue")] == ["'"] * 4
-    assert not {"\r", "\n", "\x1b"} & set("".join([*row.values(), *report_lines(report, "job")]))
+    assert not {"\r", "\n", "\x1b"} & set(
+        "".join([*row.values(), *render_report(report, "job").plain.split("\n")])
+    )
 
 
 def test_a_report_by_model_has_the_allocatable_gpu_hours(ganger):

@@ -98,7 +98,7 @@ def test_one_namespace_of_a_real_cluster_is_not_the_whole_cluster(ask):
 def test_a_deadline_is_no_verdict(ask):
     told = ask([job(pods=3)], "--require-start", "--deadline", "0")
     assert told.code == 2
-    assert "the deadline stopped the simulation before an answer" in told.out.splitlines()[0]
+    assert "the deadline stopped the simulation before an answer" in told.unwrapped.splitlines()[0]
     assert ask([job(suspend=True)], "--require-start", "--deadline", "0").code == 1
 
 

@@ -129,11 +129,11 @@ def test_what_still_waits_is_grouped_by_cause(ganger, dump):
         waiting[-1]["spec"]["containers"][0]["resources"] = {"requests": amounts, "limits": amounts}
     ask = dump(node("a", gpu=8), *waiting)
 
-    lines = ganger(*ask).out.partition("Still waiting\n")[2].splitlines()
+    lines = ganger(*ask).unwrapped.partition("Still waiting\n")[2].splitlines()
     assert len(lines) == 5
     assert lines[0].startswith("  8 jobs, such as Pod/default/big-0: ")
     assert lines[-1] == "  3 more jobs for other causes; --all-waiting lists them"
-    assert len(ganger(*ask, "--all-waiting").out.partition("Still waiting\n")[2].splitlines()) == 14
+    assert ganger(*ask, "--all-waiting").out.partition("Still waiting\n")[2].count("Pod/default/") == 14
 
 
 @pytest.mark.parametrize(

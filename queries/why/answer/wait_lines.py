@@ -4,35 +4,55 @@ first, and what it waits for."""
 from ganger.domain.explaining.figures import Holder, Overtaker
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import parse_rfc3339, without_zeros
+from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
 from ganger.domain.kube.wording import so_many
 from ganger.queries.why.answer.explanation import Explanation
 
 _SHOWN = 3
 
 
-def waiting_line(explanation: Explanation) -> str:
+def lasting(explanation: Explanation, since: str | None, *, exact: bool) -> str:
+    """Return `for 9d7h`, or if `exact`, `since 2026-01-14T06:43:08Z (9d7h)`; nothing if that is not known."""
+    age = _age(explanation, since)
+    if exact and since:
+        return f"since {without_zeros(since)}" + (age and f" ({age})")
+    return age and f"for {age}"
+
+
+def moment_in_words(explanation: Explanation, time: str, *, exact: bool) -> str:
+    """Return `9d7h ago`, or if `exact`, `at 2026-01-14T06:43:08Z`."""
+    if exact:
+        return f"at {without_zeros(time)}"
+    return f"{_age(explanation, time) or '0s'} ago"
+
+
+def _age(explanation: Explanation, time: str | None) -> str:
+    """Return the time from `time` to the moment of the answer; nothing if it is less than a second."""
+    passed = parse_rfc3339(explanation.at.time) - parse_rfc3339(time) if time else 0
+    return duration(passed) if passed >= SECOND else ""
+
+
+def waiting_line(explanation: Explanation, *, exact: bool = True) -> str:
     """`since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty if it does not wait, or no time is known."""
     if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
         return ""
-    waited = parse_rfc3339(explanation.at.time) - parse_rfc3339(explanation.waiting_since)
-    tried = f", {so_many(explanation.attempts, 'attempt')}" if explanation.attempts else ""
-    return f"since {without_zeros(explanation.waiting_since)} ({duration(waited)}){tried}"
+    tried = so_many(explanation.attempts, "attempt") if explanation.attempts else ""
+    return ", ".join(filter(None, (lasting(explanation, explanation.waiting_since, exact=exact), tried)))
 
 
-def holder_lines(explanation: Explanation) -> list[str]:
+def holder_lines(explanation: Explanation, *, exact: bool) -> list[str]:
     """The largest holders of what it lacks, one a line, and how many more there are."""
-    lines = [_holder(each, explanation.object.namespace) for each in explanation.holders[:_SHOWN]]
+    lines = [_holder(explanation, each, exact=exact) for each in explanation.holders[:_SHOWN]]
     more = len(explanation.holders) + explanation.more_holders - len(lines)
     return [*lines[:-1], f"{lines[-1]} and {more} more"] if more else lines
 
 
-def overtakers_line(explanation: Explanation) -> str:
+def overtakers_line(explanation: Explanation, *, exact: bool) -> str:
     """How many were created later and started first, with the largest; empty if there are none."""
     found = explanation.overtaken_by
     if not found:
         return ""
-    largest = _overtaker(max(found, key=lambda each: each.pods), explanation.object.namespace)
+    largest = _overtaker(explanation, max(found, key=lambda each: each.pods), exact=exact)
     count = len(found) + explanation.more_overtakers
     if count == 1:
         return f"{largest}, which was created later"
@@ -61,15 +81,21 @@ def tried_when(events: tuple[str, ...]) -> str:
     return "one of its own objects changes" if events else ""
 
 
-def _holder(holder: Holder, namespace: str | None) -> str:
+def _holder(explanation: Explanation, holder: Holder, *, exact: bool) -> str:
     held = f"{readable_quantity(holder.resource, holder.amount)} {holder.resource}"
     amount = f"{held} on {so_many(holder.nodes, 'node')}"
-    return f"{_name(holder, namespace)} ({amount}{_priority(holder)}, since {without_zeros(holder.since)})"
+    since = (
+        f"since {without_zeros(holder.since)}" if exact else lasting(explanation, holder.since, exact=False)
+    )
+    return (
+        f"{_name(holder, explanation.object.namespace)} ({amount}{_priority(holder)}{since and f', {since}'})"
+    )
 
 
-def _overtaker(each: Overtaker, namespace: str | None) -> str:
+def _overtaker(explanation: Explanation, each: Overtaker, *, exact: bool) -> str:
     pods = so_many(each.pods, "Pod")
-    return f"{_name(each, namespace)} ({pods}{_priority(each)}, started {without_zeros(each.started)})"
+    started = moment_in_words(explanation, each.started, exact=exact).removeprefix("at ")
+    return f"{_name(each, explanation.object.namespace)} ({pods}{_priority(each)}, started {started})"
 
 
 def _name(each: Holder | Overtaker, namespace: str | None) -> str:

@@ -5,6 +5,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.why import render_why
 from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Topic
@@ -28,7 +29,7 @@ def change(text, **more):
     return HelpfulChange(**{"change": text, "proved": True, "kind": "quota", "subjects": (), **more})
 
 
-def lines(*findings, level=1, **fields):
+def lines(*findings, level=1, screen=PIPE, **fields):
     fields = {"job": JOB, "started": False, "verdict": VerdictKind.GATED, **fields}
     told = Explanation(
         object=ObjectRef(kind="Pod", namespace="team", name="train-0", uid=""),
@@ -37,7 +38,7 @@ def lines(*findings, level=1, **fields):
         **fields,
     )
     as_from_a_server = msgspec.json.decode(msgspec.json.encode(told), type=Explanation)
-    return render_why(as_from_a_server, level=level).plain.splitlines()
+    return render_why(as_from_a_server, level=level, screen=screen).plain.splitlines()
 
 
 def ours(*findings, **fields):
@@ -67,7 +68,7 @@ def test_the_causes_come_first_then_one_quote_then_three_remedies():
         "  Because      ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use",
         "               4 by this job, 4 by Job eval",
         "  After that   there is room on the nodes for its 2 Pods",
-        "  Said by      job-controller, since 1970-01-01T00:00:00Z; ganger agrees",
+        "  Said by      job-controller, for 56y; ganger agrees",
         "               exceeded quota: cap",
         "  Would help   raise the quota to 12 (tested)",
         "                 kubectl patch …",
@@ -160,17 +161,20 @@ REMEDIES = st.builds(change, TEXTS, commands=st.lists(st.just("kubectl"), max_si
     st.lists(TEXTS, max_size=2),
     st.lists(REMEDIES, max_size=5),
     st.booleans(),
+    st.sampled_from([PIPE, Screen(100), Screen(120)]),
 )
-def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(causes, doubts, remedies, is_cut_off):
+def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(
+    causes, doubts, remedies, is_cut_off, screen
+):
     findings = [
         finding(Effect.BLOCKS, "it waits", f"cause-{number} {first}", *more, said=SAID)
         for number, (first, *more) in enumerate(causes)
     ]
     findings += (finding(Effect.UNKNOWN, "unknown", each) for each in doubts)
-    fields = {"would_help": tuple(remedies), "would_help_cut_off": is_cut_off}
+    fields = {"would_help": tuple(remedies), "would_help_cut_off": is_cut_off, "screen": screen}
     short = lines(*findings, **fields)
     assert len(short) <= 18
-    assert max(map(len, short)) <= 100
+    assert max(map(len, short)) <= screen.width
     wanted = [SAID.message, *(f"cause-{number}" for number in range(min(len(causes), 5)))]
     assert all(each in " ".join(short[:12]) for each in wanted)
     left_out = len({each.change for each in remedies}) - " ".join(" ".join(short).split()).count("(tested)")
@@ -179,3 +183,23 @@ def test_an_answer_has_18_lines_at_most_and_level_2_cuts_nothing(causes, doubts,
     whole = "".join(ours(*findings, level=2, **fields)).replace(" ", "")
     texts = (*(each.change for each in remedies), *(clause for each in findings for clause in each.clauses))
     assert all(text.replace(" ", "") in whole for text in texts)
+
+
+def test_what_is_fine_goes_before_a_cause_is_cut():
+    room = finding(Effect.CLEARED, "there is room on the nodes", code="scheduling.room")
+
+    def told(count):
+        return "\n".join(lines(finding(Effect.BLOCKS, "no", *(f"clause {n}" for n in range(count))), room))
+
+    assert ["wanted" in told(count) for count in (7, 8, 9)] == [True, True, False]
+    assert ["there is room" in told(count) for count in (7, 8, 9)] == [True, False, False]
+    assert all(f" clause {n}\n" in told(9) for n in range(9))
+
+
+def test_the_default_answer_gives_an_age_and_level_2_the_time():
+    scheduler = SchedulerVerdict(name="other", reason="", message="no", since="2025-12-31T20:14:00Z")
+    waits = finding(Effect.BLOCKS, "it does not fit")
+    assert "  Said by      other, for 3h46m" in lines(waits, scheduler=scheduler)
+    assert "  Said by      other, since 2025-12-31T20:14:00Z (3h46m)" in lines(
+        waits, scheduler=scheduler, level=2
+    )

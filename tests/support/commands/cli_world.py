@@ -1,6 +1,7 @@
 """The command line run in this process, and a store to run it on."""
 
 import io
+import re
 import sys
 from collections.abc import Callable
 from itertools import count
@@ -33,6 +34,11 @@ class Result(NamedTuple):
     code: int
     out: str
     err: str
+
+    @property
+    def unwrapped(self) -> str:
+        """Return `out` with each sentence on one line, if its further lines begin with four spaces."""
+        return re.sub(r"\n {4,}", " ", self.out)
 
 
 class Ganger:

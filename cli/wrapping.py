@@ -1,0 +1,51 @@
+"""Wrapping a text with rich, so that what belongs together stays on one line."""
+
+import re
+from functools import cache
+from typing import TYPE_CHECKING, Final
+
+from rich.text import Text
+
+from ganger.queries.tables.unsafe_characters import visible
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+_COMMAND: Final = re.compile(r"`((?:kubectl|ganger) [^`]*)`[.,;]?")
+_TOGETHER: Final = re.compile(rf"{_COMMAND.pattern}|\(not (?:tested|enough)")
+"""A line that began with `tested)` would say the opposite."""
+_GLUE: Final = "\ue000"
+"""Stands for a space at which no line may end. Unicode leaves this character to private use."""
+
+
+def wrap_text(text: Text, width: int, hang: int = 0) -> list[Text]:
+    """Return `text` in lines of `width` columns; all but the first have `hang` columns less.
+
+    A command in backticks stays whole. If it needs more than a line, it gets one of its own.
+    """
+    if text.cell_len <= width and "\t" not in text.plain:
+        return [text]
+    for command in _COMMAND.finditer(text.plain):
+        if len(command[0]) > width - hang:
+            before, _, own, _, after = text.divide([command.start(), *command.span(1), command.end()])
+            before.rstrip()
+            lines = [*wrap_text(before, width, hang), own, *wrap_text(after[1:], width - hang)]
+            return [line for line in lines if line.plain.strip()]
+    glued = text.copy()
+    glued.plain = _TOGETHER.sub(lambda found: found[0].replace(" ", _GLUE), visible(text.plain))
+    glued.expand_tabs()
+    first, *further = glued.wrap(_console(), width)
+    if hang and further:
+        further = list(glued[len(first) :].wrap(_console(), width - hang))
+    lines = [first, *(line[len(line) - len(line.plain.lstrip()) :] for line in further if line.plain.strip())]
+    for line in lines:
+        line.plain = line.plain.replace(_GLUE, " ").rstrip()
+    return lines
+
+
+@cache
+def _console() -> "Console":
+    """Return the console that rich asks for to wrap a text. Nothing is printed to it."""
+    from rich.console import Console
+
+    return Console(width=1, height=1)

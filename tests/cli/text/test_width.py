@@ -1,0 +1,183 @@
+"""Every answer and table fits the screen. Only commands are longer, and nothing is lost unnoticed."""
+
+import fcntl
+import json
+import os
+import pty
+import re
+import struct
+import termios
+from collections import Counter
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from rich.cells import cell_len
+
+from ganger.cli.console import PIPE, Screen, current_screen, note
+from ganger.cli.text.lines import TextLines, shortened, wrapped
+from ganger.cli.text.tables import add_listing, add_table
+from support.objects.saved import saved_clusters
+from support.paths import REPO
+from support.suite.rounds import sample
+
+SAVED = dict(saved_clusters())
+EXAMPLES = REPO / "examples"
+LENT = f"-f {EXAMPLES}/clusters/kueue-lent.json"
+INCIDENT = f"-f {EXAMPLES}/incidents/too-few-gpus.jsonl"
+
+
+def too_long(text, width):
+    lines = (each for each in text.splitlines() if not re.match(r"\s*(kubectl|ganger|vcctl) ", each))
+    return [each for each in lines if cell_len(each) > width]
+
+
+def letters(text):
+    """Count the letters, since a word that is longer than a line is broken."""
+    return Counter(re.sub(r"[\s`|;:.,]", "", text))
+
+
+@pytest.fixture
+def at_width(ganger, monkeypatch):
+    def run(width, *words):
+        monkeypatch.setenv("COLUMNS", str(width))
+        result = ganger(*words)
+        assert result.code in (0, 1), result.err
+        assert too_long(result.out + result.err, width) == []
+        return result.out
+
+    return run
+
+
+@pytest.mark.parametrize("name", sample(SAVED, every=16))
+def test_the_answers_about_a_saved_cluster_fit(at_width, folder, name):
+    (folder / "c.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": SAVED[name]}))
+    listed = at_width(60, "why", "-A", "-f", "c.json")
+    for each in json.loads(at_width(9999, "why", "-A", "-f", "c.json", "-o", "json"))["items"][:1]:
+        kind, namespace, job = (each["job"][field] for field in ("kind", "namespace", "name"))
+        assert f"{kind.lower()}/{namespace}/{job}" in listed
+        why = ("why", f"{kind}/{job}", "-n", namespace, "-f", "c.json")
+        at_width(60, *why, "--level", "0")
+        assert len(at_width(100, *why).splitlines()) <= 18
+        assert len(at_width(80, *why).splitlines()) <= 24
+        whole = letters(at_width(9999, *why, "--level", "3"))
+        for width in (60, 120):
+            assert not whole - letters(at_width(width, *why, "--level", "3"))
+
+
+@pytest.mark.parametrize("width", [40, 80])
+@pytest.mark.parametrize(
+    "command",
+    [
+        f"queue {INCIDENT}",
+        f"queue -o wide {INCIDENT}",
+        f"quota {LENT}",
+        f"report {LENT}",
+        f"report --by job {LENT}",
+        f"whatif --from {EXAMPLES}/clusters/native.json -f {EXAMPLES}/clusters/one-more-node.json",
+        f"plan {EXAMPLES}/quotas --queues {EXAMPLES}/quotas/fixed.yaml --policy gpu --workers 1",
+    ],
+    ids=lambda command: command.partition("/")[0],
+)
+def test_the_tables_of_a_file_fit(at_width, command, width):
+    assert at_width(width, *command.split())
+
+
+@pytest.mark.usefixtures("book")
+@pytest.mark.parametrize("width", [40, 60, 80])
+def test_what_is_told_of_a_store_fits(at_width, width):
+    for command in (
+        "get pods -A",
+        "get nodes -o wide",
+        "describe pg big",
+        "history pg big",
+        "history pg big -o wide",
+        "timeline pg big",
+        "diff --since 1",
+        "why pg trainer",
+        "why pg big --level 3",
+        "db size",
+    ):
+        assert at_width(width, *command.split())
+
+
+@pytest.mark.parametrize("command", [f"queue {INCIDENT}", f"report {LENT}"], ids=["queue", "report"])
+def test_a_table_names_the_columns_that_it_lacks_and_a_pipe_gets_all(ganger, at_width, command):
+    def headers(text):
+        return re.split(r"  +", text.splitlines()[0])
+
+    every = headers(ganger(*command.split()).out)
+    narrow = at_width(80, *command.split())
+    lacking, needed = re.search(r"Not shown: (.*) \(needs COLUMNS=(\d+)\)", " ".join(narrow.split())).groups()
+    assert sorted([*headers(narrow), *lacking.split(", ")]) == sorted(every)
+    assert headers(at_width(int(needed), *command.split())) == every
+
+
+def test_a_pipe_gets_a_quote_on_one_line_and_the_rest_in_100_columns(ganger):
+    out = ganger("why", "llm", "-f", f"{EXAMPLES}/clusters/native.json").out
+    (quote,) = too_long(out, 100)
+    assert quote.strip().startswith("pod group is unschedulable")
+    assert quote.endswith("for incoming preemptor")
+
+
+@pytest.mark.parametrize(
+    ("columns", "terminal", "expected"),
+    [
+        ("", 72, Screen(72)),
+        ("90", 72, Screen(90)),
+        ("90", None, Screen(90)),
+        ("5", None, Screen(40)),
+        ("wide", 72, Screen(72)),
+        ("", 0, PIPE),
+        *((each, None, PIPE) for each in ("", "0", "-3", "wide", "²", "9" * 5000)),
+    ],
+    ids=lambda value: str(value)[:8],
+)
+def test_the_width_is_that_of_columns_else_of_the_terminal(monkeypatch, columns, terminal, expected):
+    monkeypatch.setenv("COLUMNS", columns)
+    other_end, own_end = os.pipe() if terminal is None else pty.openpty()
+    with os.fdopen(other_end), os.fdopen(own_end, "w") as stream:
+        if terminal is not None:
+            fcntl.ioctl(stream, termios.TIOCSWINSZ, struct.pack("4H", 24, terminal, 0, 0))
+        assert current_screen(stream) == expected
+
+
+def test_a_command_in_a_sentence_is_not_broken():
+    sentence = "save them with `kubectl get limitranges -A -o yaml`, and give that file"
+    assert wrapped(sentence, 40) == [
+        "save them with",
+        "`kubectl get limitranges -A -o yaml`,",
+        "and give that file",
+    ]
+    assert wrapped(sentence, 25) == [
+        "save them with",
+        "kubectl get limitranges -A -o yaml",
+        "and give that file",
+    ]
+    assert shortened(sentence, 40) == "save them with …"
+
+
+def test_no_line_turns_not_tested_into_tested():
+    assert wrapped("add a node (not tested)", 16) == ["add a node", "(not tested)"]
+
+
+def test_a_wrapped_note_keeps_the_mark_of_a_further_line(capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "40")
+    note("a\n" + "error: b " * 9)
+    _, *further = capsys.readouterr().err.splitlines()
+    assert len(further) > 1
+    assert all(each.startswith("  | ") for each in further)
+
+
+CELLS = st.lists(
+    st.sampled_from(["a", "node-1", "x" * 25, "漢字" * 6, "y" * 90]), min_size=1, max_size=9
+).map(" ".join)
+
+
+@given(st.text("<>~", min_size=1, max_size=5), st.integers(40, 130), st.booleans(), st.data())
+def test_any_table_fits_and_loses_nothing(align, width, is_listing, data):
+    rows = data.draw(st.lists(st.tuples(*[CELLS] * len(align)), min_size=1, max_size=3))
+    page, headers = TextLines(Screen(width)), [f"H{at}" for at in range(len(align))]
+    (add_listing if is_listing else add_table)(page, headers, rows, align=align)
+    assert too_long(page.text().plain, width) == []
+    assert not letters("".join(cell for row in (headers, *rows) for cell in row)) - letters(page.text().plain)
