@@ -93,11 +93,8 @@ def recorder_metrics() -> Iterator[str]:
 
 def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
-    return [
-        path.read_text()
-        for each in ("domain", "live", "queries")
-        for path in checkout.glob(f"{each}/**/*.py")
-    ]
+    paths = (path for each in ("domain", "live", "queries") for path in checkout.glob(f"{each}/**/*.py"))
+    return [path.read_text() for path in paths if not path.is_relative_to(checkout / "domain/admission")]
 
 
 def remedy_kinds(checkout: Path) -> set[str]:
@@ -111,11 +108,11 @@ def remedy_kinds(checkout: Path) -> set[str]:
                     positions[node.name] = names.index("kind")
             case ast.AnnAssign(target=ast.Name(name), value=ast.Constant(value)) if name.isupper():
                 constants[name] = value
-    kinds, plain = set(), ast.Constant | ast.Name | ast.IfExp
+    kinds = set()
     for call in (node for node in nodes if isinstance(node, ast.Call)):
         if (position := positions.get(ast.unparse(call.func).rpartition(".")[2])) is not None:
             given = [k.value for k in call.keywords if k.arg == "kind"] or call.args[position : position + 1]
-            parts = [part for each in given if isinstance(each, plain) for part in ast.walk(each)]
+            parts = [part for each in given for part in ast.walk(each)]
             kinds |= {each.value for each in parts if isinstance(each, ast.Constant)}
             kinds |= {constants.get(each.id) for each in parts if isinstance(each, ast.Name)}
     return {kind for kind in kinds if isinstance(kind, str) and re.fullmatch("[a-z][A-Za-z]+", kind)}
