@@ -12,9 +12,9 @@ from ganger.domain.log import events as ev
 from ganger.queries.past.kube_events import TTL_US, events_about, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
-from support.comparing.beside import Beside
+from support.comparing.beside import Beside, WatchedBook
 from support.objects.books import times_told
-from support.objects.build import START
+from support.objects.build import START, group, node, pod
 from support.objects.strategies import actions
 from support.suite.rounds import rounds
 
@@ -69,3 +69,13 @@ def test_any_order_of_events(shared_store: Store) -> None:
 @pytest.mark.sampled(every=2)
 def test_any_order_of_events_and_configurations(shared_store: Store) -> None:
     run(ClusterMachine, shared_store)
+
+
+def test_an_entity_keeps_its_attempts_while_only_a_terminating_pod_is_left() -> None:
+    leaving = pod("leaving", group="g")
+    leaving["metadata"]["finalizers"] = ["example.com/slow"]
+    book = WatchedBook(node("n"), group("g", 1), leaving, pod("first", group="g"))
+    book.delete("Pod", "default/leaving")
+    book.settle().apply([pod("second", group="g")])
+    attempts = [each.payload for each in book.settle().events if isinstance(each.payload, ev.GroupAttempted)]
+    assert [each.number for each in attempts] == [1, 2]

@@ -1,6 +1,7 @@
 """The reference model beside the product: it follows the same events and checks every decision."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -55,12 +56,12 @@ class Shadow(Model):
 
     def attempt(self, entity: str) -> Attempt:
         attempt = super().attempt(entity)
-        for key in attempt.outcome.skipped:
-            self.pods[key].dropped = False
-        self._refresh_entities()
         if entity in self.entities and self.entities[entity].failure is not None:
             self._fixed[entity] = super().due(entity)
         return attempt
+
+    def _write_pods(self, outcome: Outcome) -> None:
+        super()._write_pods(replace(outcome, skipped=[]))
 
     def _early(self) -> list[str]:
         """An error is nobody's verdict: it is never cut short."""
