@@ -154,9 +154,13 @@ class _Examiner:
             return None
         self._checked += 1
         cause = _lasting_cause(other.for_its_scheduler())
-        if cause is None or self._case.ref in refs_in([cause.summary]):  # a deadlock has its own finding
-            return None
+        if cause is None or any(map(self._is_own_job, refs_in([cause.summary]))):
+            return None  # a deadlock has its own finding
         return _cannot_start(other, cause)
+
+    def _is_own_job(self, ref: Ref) -> bool:
+        pods = replace(self._case, ref=ref).job.pods if _exists(self._case, ref) else ()
+        return ref == self._case.ref or not self._own.isdisjoint(pod.key for pod in pods)
 
 
 def _exists(case: Case, ref: Ref) -> bool:

@@ -41,6 +41,8 @@ class Deadlock(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         job = case.job
+        if case.ref.kind == "Pod" and job.pending and case.shared is None and case.forked_at is None:
+            job = replace(case, ref=job_of(case.cluster, case.state, job.pending[0])).job
         if not _is_half_started(job) or _can_complete(FreeRoom(case.state), job):
             return
         own = {pod.key for pod in job.pods}
@@ -69,13 +71,17 @@ class Deadlock(Check):
             _amount(resource, job.bound),
             _amount(resource, [pod for each in rivals for pod in each.bound]),
         )
-        lacking = pending_of_one_role(case, _lacks(job)) or so_many(_lacks(job), "more Pod")
+        lacking = pending_of_one_role(job, _lacks(job)) or so_many(_lacks(job), "more Pod")
+        it = "it" if job is case.job else job.ref
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
-            summary=("it is in a deadlock with ", *names),
+            summary=(it, " is in a deadlock with ", *names),
             clauses=(
-                (f"it uses {held} {resource}, and needs room for {lacking}",),
+                (
+                    it,
+                    f" uses {held} {resource}, and needs room for {lacking}",
+                ),
                 (
                     *names,
                     f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either",

@@ -11,6 +11,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.live.jobs.reader import role_index
+from ganger.live.jobs.view import JobView
 from ganger.queries.why.case.case import Case
 
 _WHY_NONE_IS_FREE: Final = (
@@ -27,12 +28,13 @@ def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
     if case.ref.kind == POD.name:
         return (f"it {one}",)
     total = max(case.job.wanted or 0, sum(not pod.terminal for pod in case.job.pods))
-    return (f"{pending_of_one_role(case, number) or of_its(number, total)} {number_of(number, one, many)}",)
+    return (
+        f"{pending_of_one_role(case.job, number) or of_its(number, total)} {number_of(number, one, many)}",
+    )
 
 
-def pending_of_one_role(case: Case, number: int) -> str:
+def pending_of_one_role(job: JobView, number: int) -> str:
     """Name `number` pending Pods by their role, as in `its head Pod`; empty unless one of several has all."""
-    job = case.job
     roles = job.parts[0].facts.roles if job.parts and job.parts[0].facts else ()
     found = (
         {role_index(roles, pod) for pod in job.pending}

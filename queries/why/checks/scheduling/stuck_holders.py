@@ -50,7 +50,7 @@ class StuckHolders(Check):
             summary=(f"the capacity that it needs is used by {who} stuck in Terminating",),
             clauses=(why_stuck(state, holders),),
             objects=tuple(Ref.of(pod.subject) for pod in holders[:3]),
-            remedies=steps_for_stuck(state, holders),
+            remedies=tuple(replace(each, stops_no_work=True) for each in steps_for_stuck(state, holders)),
             resource=cause.resource,
             is_used_by_others=bool(logged) and fits_alone(case, case.once(avoided_by)),
         )

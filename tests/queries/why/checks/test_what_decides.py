@@ -58,6 +58,13 @@ def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():
     assert ("its head Pod does not fit",) in [each.summary for each in others]
 
 
+@pytest.mark.parametrize("part", ["Pod/lab/embed-c7-head-h4x9z", "RayCluster/lab/embed-c7"])
+def test_a_part_of_a_job_is_told_of_its_deadlock_once(part):
+    found = findings_with_tests(saved("ray-head-no-room"), part)
+    assert (found[0].code, found[0].remedies[0].proved) == ("scheduling.deadlock", True)
+    assert "repairOtherJob" not in {each.kind for finding in found for each in finding.remedies}
+
+
 def node_with(amount, **labels):
     found = thing(
         "Node", "n", namespace="", status={"allocatable": {"cpu": amount, GPU: amount, "pods": "110"}}
