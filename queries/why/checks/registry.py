@@ -50,6 +50,7 @@ _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
         "pod_security",
         "webhooks",
         "quota_needs_resources",
+        "quota_deadlock",
         "quota_exceeded",
         "unknown_refusal",
     ),

@@ -215,7 +215,7 @@ def _lasting_cause(case: Case) -> Finding | None:
         case Stage.STARTUP:
             lasts = any(not runs(case, pod) for pod in case.job.bound)  # a Pod that has failed is replaced
         case Stage.CREATION:
-            lasts = main.said is not None
+            lasts = main.said is not None or main.code == "creation.deadlock"
         case _:
             lasts = main.stage is Stage.QUEUE
     return main if lasts and main.is_blocking and main.agrees is not False else None

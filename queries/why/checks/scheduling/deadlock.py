@@ -12,7 +12,7 @@ from msgspec import structs
 
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import few_of
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import number_of, so_many
@@ -66,34 +66,38 @@ class Deadlock(Check):
             {name for pod in job.pending for name, _ in pod.spec.shape.requests}, key=scarce_first
         )
         resource = next((name for name in requested if room.places(_awaited(job), name) < _lacks(job)), PODS)
-        names = few_of((each.ref,) for each in rivals)
-        held, theirs = (
-            _amount(resource, job.bound),
-            _amount(resource, [pod for each in rivals for pod in each.bound]),
-        )
+        theirs = _amount(resource, [pod for each in rivals for pod in each.bound])
         lacking = pending_of_one_role(job, _lacks(job)) or so_many(_lacks(job), "more Pod")
+        needs = (f" uses {_amount(resource, job.bound)} {resource}, and needs room for {lacking}",)
         it = "it" if job is case.job else job.ref
-        yield Finding(
-            code=self.codes[0],
-            status=Effect.BLOCKS,
-            summary=(it, " is in a deadlock with ", *names),
-            clauses=(
-                (
-                    it,
-                    f" uses {held} {resource}, and needs room for {lacking}",
-                ),
-                (
-                    *names,
-                    f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either",
-                ),
-                ("no job can end if its Pods wait for each other",),
-            ),
-            remedies=(
-                _deletion(victims),
-                *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
-            ),
-            resource=resource,
-        )
+        found = deadlock_finding(self.codes[0], it, needs, rivals, theirs, victims)
+        yield structs.replace(found, resource=resource)
+
+
+def deadlock_finding(
+    code: str,
+    job: str | Ref,
+    needs: Phrase,
+    rivals: Sequence[JobView],
+    theirs: str,
+    victims: Sequence[JobView],
+) -> Finding:
+    """Return the finding that `job` `needs` what `rivals` use, which is `theirs`. The `victims` must go."""
+    names = few_of((each.ref,) for each in rivals)
+    return Finding(
+        code=code,
+        status=Effect.BLOCKS,
+        summary=(job, " is in a deadlock with ", *names),
+        clauses=(
+            (job, *needs),
+            (*names, f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),
+            ("no job can end if its Pods wait for each other",),
+        ),
+        remedies=(
+            _deletion(victims),
+            *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
+        ),
+    )
 
 
 def _deferred(job: JobView) -> int:
@@ -123,19 +127,18 @@ def _may_work(job: JobView) -> bool:
     return facts.says(Progress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
 
 
-def _is_half_started(job: JobView) -> bool:
-    """A Pod that has succeeded shows that the Pods of its job can end alone."""
-    if (
-        job.ref.kind in _SERVICES
-        or not job.bound
-        or not 0 < _lacks(job) <= len(_awaited(job))
-        or _may_work(job)
-    ):
+def waits_for_its_pods(job: JobView) -> bool:
+    """Return True if `job` has Pods on nodes, and nothing shows that these work or end without the others."""
+    if job.ref.kind in _SERVICES or not job.bound or _may_work(job):
         return False
     return not any(
         pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)
         for pod in job.pods
     )
+
+
+def _is_half_started(job: JobView) -> bool:
+    return waits_for_its_pods(job) and 0 < _lacks(job) <= len(_awaited(job))
 
 
 @once_per_state

@@ -118,6 +118,38 @@ def test_a_service_does_not_end_a_deadlock_but_a_job_does(kind, is_deadlock):
         assert (findings_of(case)[0].code == "scheduling.deadlock") is is_deadlock
 
 
+def half_created(kind, name, size):
+    """Return a job that wants `size` Pods with one GPU each, and its two running Pods."""
+    template = {"spec": spec_of({GPU: "1"}, {GPU: "1"})}
+    owner = made(kind, name, parallelism=size, completions=size, template=template)
+    if kind == "PyTorchJob":
+        owner = made(kind, name, pytorchReplicaSpecs={"Worker": {"replicas": size, "template": template}})
+    running = {"spec": template["spec"] | {"nodeName": "n"}}
+    return [owner, *(pod(f"{name}-worker-{index}", owner) | running for index in range(2))]
+
+
+@pytest.mark.parametrize(
+    ("kind", "sizes", "hard", "victims"),
+    [
+        pytest.param("PyTorchJob", [4, 4], 4, 1, id="two jobs"),
+        pytest.param("PyTorchJob", [4, 4, 4], 6, 1, id="one of two rivals is enough"),
+        pytest.param("PyTorchJob", [6, 4, 4], 6, 2, id="both rivals must go"),
+        pytest.param("PyTorchJob", [4, 2], 4, 0, id="the other has all its Pods"),
+        pytest.param("PyTorchJob", [4, 3], 5, 0, id="the other can complete"),
+        pytest.param("PyTorchJob", [5, 4], 4, 0, id="too large even alone"),
+        pytest.param("Job", [4, 4], 4, 0, id="Pods that end one by one"),
+    ],
+)
+def test_half_created_jobs_block_each_other_in_a_quota(kind, sizes, hard, victims):
+    quota = thing("ResourceQuota", "team", spec={"hard": {f"requests.{GPU}": str(hard)}})
+    jobs = [each for index, size in enumerate(sizes) for each in half_created(kind, f"j{index}", size)]
+    main = findings_with_tests([node_with("16"), quota, *jobs], f"{kind}/team/j0")[0]
+    assert main.code == ("creation.deadlock" if victims else "creation.quotaExceeded")
+    if victims:
+        first = main.remedies[0]
+        assert (len(first.subjects), first.proved, first.stops_no_work) == (victims, True, True)
+
+
 def test_the_resource_that_forbids_a_reclaim_is_named_and_raised():
     main = findings_with_tests(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr")[0]
     assert "must borrow cpu: it needs 16 cpu, and the nominalQuota is 8" in words(main.sentence)
