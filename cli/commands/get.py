@@ -134,8 +134,9 @@ def _print_tables(tables: Tables, *, wide: bool, namespaces: bool) -> None:
 
 def _print_table(table: Sequence[Sequence[str]], *, wide: bool) -> None:
     """Print a table. A narrow screen loses its last columns, unless all were asked for."""
-    if current_screen().is_pipe and not wants_colour(sys.stdout):
-        print("\n".join(align(table)))  # the same lines, without the time to import rich
+    lines, screen = align(table), current_screen()
+    if not wants_colour(sys.stdout) and (screen.is_pipe or max(map(len, lines)) <= screen.width):
+        print("\n".join(lines))  # the same lines, without the time to import rich
         return
     from ganger.cli.text.tables import print_table
 

@@ -6,7 +6,7 @@ from time import monotonic
 
 import click
 
-from ganger.cli.console import is_terminal, note, one_line, print_json, progress
+from ganger.cli.console import fitted, is_terminal, note, one_line, print_json, progress
 from ganger.cli.options import output_option
 from ganger.cli.settings import Settings, pass_settings
 
@@ -55,5 +55,5 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
     if output == "json":
         print_json(result)
     else:
-        print("\n".join(map(one_line, result_lines(result))))
+        print("\n".join(fitted(one_line(line), sys.stdout, hang=4) for line in result_lines(result)))
     return 0 if result.same else 1

@@ -1,12 +1,13 @@
 """`ganger disagreements`."""
 
+import sys
 from collections import Counter
 from typing import TYPE_CHECKING
 
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align, note, print_json
+from ganger.cli.console import align, fitted, note, print_json
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.wording import so_many
@@ -67,7 +68,8 @@ def command(
     elif output == "yaml":
         print("---\n".join(map(_as_list, found.items)), end="")
     elif found.items:
-        print("\n\n".join("\n".join(_lines(each)) for each in found.items))
+        told = ((fitted(line, sys.stdout, hang=4) for line in _lines(each)) for each in found.items)
+        print("\n\n".join(map("\n".join, told)))
     _notes(found, output)
     if found.items:
         raise click.exceptions.Exit(1)

@@ -97,6 +97,7 @@ def test_what_is_told_of_a_store_fits(at_width, width):
         "why pg trainer",
         "why pg big --level 3",
         "db size",
+        "replay",
     ):
         assert at_width(width, *command.split())
 
