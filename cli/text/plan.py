@@ -87,7 +87,7 @@ def render_plan(
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
     for line in filter(None, (*lines, last_sentence)):
-        page.line(line)
+        page.line(line, hang=4)
     return page.text()
 
 

@@ -41,7 +41,7 @@ def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
         )
     page.gap()
     for sentence in summary_of(report):
-        page.line(sentence)
+        page.line(sentence, hang=4)
     return page.text()
 
 

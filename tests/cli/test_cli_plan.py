@@ -51,7 +51,7 @@ def test_nodes_are_as_recorded_unless_a_number_is_asked_for(ganger, folder):
     lines = ganger.out(*words, "--goal", "max=10s", "--chart", "waits.svg").splitlines()
     assert lines[2].split()[:4] == ["kube-scheduler", "up", "to", "2"]
     assert any("2 nodes are enough and 1 is not" in line for line in lines)
-    assert lines[-1].endswith("so many nodes are in service for the whole run.")
+    assert " ".join(" ".join(lines).split()).endswith("so many nodes are in service for the whole run.")
 
 
 def test_a_store_is_shown_beside_its_runs_and_is_not_changed(ganger, folder, trace):

@@ -53,7 +53,7 @@ def test_a_job_of_slurm_that_never_started_matters_unless_it_needs_no_gpus(gange
 def test_a_record_that_the_model_does_not_reproduce_makes_the_answer_unknown(plan, speedup):
     result = plan([H100._replace(wait_s=600)], "--speedup", speedup)
     assert result.code == 1
-    assert "far from the record: the p95 wait is 0s in the run, but it was 10m" in result.out
+    assert "far from the record: the p95 wait is 0s in the run, but it was 10m" in result.unwrapped
 
 
 def test_a_faster_load_is_not_mistaken_for_an_error_of_the_model(plan):
@@ -80,4 +80,4 @@ def test_jobs_without_gpus_that_cost_nodes_are_named(plan):
     result = plan([*[TraceJob(gpus=0, cpus=8)] * 5, H100._replace(submit_s=1)])
     assert result.code == 0
     assert "The goal does not count the waits of 5 jobs without GPUs." in result.out
-    assert "If they ran on other nodes, the runs would need 1 node, not 4." in result.out
+    assert "If they ran on other nodes, the runs would need 1 node, not 4." in result.unwrapped
