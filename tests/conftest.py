@@ -16,7 +16,9 @@ pytest_plugins = (
     "support.stores.store_fixtures",
 )
 
-os.environ.pop("COLUMNS", None)  # ganger lays out its text by it
+# ganger lays out its text by COLUMNS. readline sets it for child processes, unseen by os.environ.
+os.environ.pop("COLUMNS", None)
+os.unsetenv("COLUMNS")
 
 # Tests write manifests for kubectl's YAML, in which a name such as `n` needs quotes.
 yaml.SafeDumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^[yYnN]$"), list("yYnN"))
