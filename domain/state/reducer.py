@@ -443,9 +443,8 @@ def _refused_elsewhere(state: State, entity: Entity, verdict: ev.VerdictObserved
 def _pod_nominated(state: State, nominated: ev.PodNominated, position: int, _: int) -> None:
     pod = _the_pod(state, nominated.pod, nominated.uid)
     was_on = node_used_by(state, pod)
-    state.remove_pod(pod)
-    pod.nominated, pod.revision = nominated.node, position
-    state.add_pod(pod)
+    state.nominate(pod, nominated.node)
+    pod.revision = position
     ask_hints(state, pod, pod.spec, was_on, nominated.node, position)
     recheck_nominated(state, pod.nominated, position, by=pod)
 

@@ -70,9 +70,8 @@ def recheck_nominated(state: State, node: str | None, position: int, *, by: Pod 
     if not state.nominated:
         return
     taker = None if by is None else state.entity_name(by)
-    for key in state.nominated:
-        pod = state.pods[key]
-        entity = None if pod.nominated != node else state.entity_of(pod)
+    for pod in [each for each in map(state.pods.__getitem__, state.nominated) if each.nominated == node]:
+        entity = state.entity_of(pod)
         if entity is not None and entity.name != taker:
             entity.changed = position
             state.queue.put(entity)

@@ -380,6 +380,13 @@ class State:
             if not self.forest.is_alone(pod.group):
                 self._remove_from_entity(pod)
 
+    def nominate(self, pod: Pod, node: str | None) -> None:
+        """Set the nominated node of `pod`. Only `nominated` depends on it, so its group is left alone."""
+        self.nominated.pop(pod.key, None)
+        pod.nominated = node
+        if node is not None and self.stage_of(pod) is PodStage.PENDING:
+            self.nominated[pod.key] = None
+
     def load_pods(self, pods: Sequence[Pod], table: PodColumns) -> None:
         """Add all Pods of a snapshot, which were read from `table`, to a State that has its groups and nodes.
 
