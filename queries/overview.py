@@ -26,8 +26,9 @@ from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times.moments import Moment
 from ganger.queries.waiting.job_demand import demand_of, waits_since
-from ganger.queries.why.answer.waiting_advice import with_never
+from ganger.queries.why.answer.outlook import with_outlook
 from ganger.queries.why.case.case import Case
+from ganger.queries.why.checks.outlook import outlook_of
 from ganger.queries.why.checks.started import counts_of, has_started, plainly_runs
 from ganger.queries.why.many_jobs import ManyJobs
 from ganger.worker.cluster import Cluster
@@ -135,6 +136,7 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
     else:
         about, uid = case.ref, case.job.parts[0].uid
     since, demand = waits_since(case, findings[0]), demand_of(case)
+    findings = with_outlook(case, findings)
     return UnstartedJob(
         gpus=rounded_up(demand.gpus),
         exact_gpus=as_number(demand.gpus),
@@ -142,7 +144,8 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
         waiting_since=rfc3339_micro(since) if since else None,
         job=counts_of(case),
         started=has_started(case, findings),
-        findings=tuple(shown_finding(each, audience) for each in with_never(case, findings)),
+        findings=tuple(shown_finding(each, audience) for each in findings),
+        outlook=outlook_of(case, findings),
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
 

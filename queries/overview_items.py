@@ -4,6 +4,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.domain.explaining.figures import LogMoment, ObjectRef
+from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.kube.wording import guessed_shares, number_of
 
@@ -27,6 +28,8 @@ class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The resources of the job whose share of a card is a guess. Left out if there is none."""
     waiting_since: str | None = None
     """When the job began to wait, in RFC 3339. None if its objects do not show that."""
+    outlook: Outlook | UnsetType = UNSET
+    """Whether waiting can be enough. An older server leaves it out."""
 
     @property
     def code(self) -> str:

@@ -8,6 +8,8 @@ from tempfile import mkdtemp
 import pytest
 import yaml
 
+from ganger.domain.counterfactuals import search_budget
+
 pytest_plugins = (
     "support.api_servers.shared_planes",
     "support.suite.golden",
@@ -19,6 +21,8 @@ pytest_plugins = (
 # ganger lays out its text by COLUMNS. readline sets it for child processes, unseen by os.environ.
 os.environ.pop("COLUMNS", None)
 os.unsetenv("COLUMNS")
+
+search_budget.SURVIVED_ERRORS = ()  # a search that fails must fail its test
 
 # Tests write manifests for kubectl's YAML, in which a name such as `n` needs quotes.
 yaml.SafeDumper.add_implicit_resolver("tag:yaml.org,2002:bool", re.compile("^[yYnN]$"), list("yYnN"))

@@ -88,7 +88,10 @@ class ToolRemedy(ToolData):
     change: str
     proved: bool = Field(description="Whether it started the job in a copy of the cluster.")
     remains: str = Field("", description="What would still keep the job from starting.")
+    then_waits: bool = Field(False, description="Whether the job then only waits for running jobs.")
     others: str = Field("", description="What it means for other jobs.")
+    caveat: str = Field("", description="The waiting jobs that can take the room first.")
+    level: int = Field(1, description="2 marks a change that is seldom a good choice.")
     commands: list[str] = []
 
 
@@ -118,7 +121,7 @@ class WhyAnswer(ToolAnswer):
     waiting_since: str | None = None
     findings: list[ToolFinding] = Field(description="The main cause is first.")
     warnings: list[ToolWarning] = Field([], description="What else is said of its objects, the newest first.")
-    would_help: list[ToolRemedy] = Field(description="Alternatives, the least harm first.")
+    would_help: list[ToolRemedy] = Field(description="Alternatives, the most sensible one first.")
     admission: ToolAdmission | None = None
     holders: list[ToolHolder] = Field([], description="The five largest.")
 

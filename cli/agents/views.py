@@ -60,6 +60,7 @@ def _limits(told: Explanation) -> Iterator[str]:
         yield f"Would help: {why_no_help(told)}"
     elif told.would_help_cut_off:
         yield "The search for more changes that would help reached its limit"
+    yield from told.would_help_failures or ()
     if left := what_was_not_tried(told):
         yield f"Changes that were {left}"
 

@@ -7,6 +7,7 @@ from rich.text import Text
 from ganger.cli.console import GAP, PIPE, Screen
 from ganger.cli.text.lines import TextLines, shortened
 from ganger.cli.text.tables import add_listing
+from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, so_many
@@ -28,14 +29,14 @@ def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         if jobs.not_looked_at:
             page.line(jobs.not_looked_at)
     if count:
-        heads, rows = ["JOB", "AGE", "GPUS", "STAGE"], [_row(each, jobs) for each in jobs.items]
+        heads, rows = ["JOB", "AGE", "GPUS", "OUTLOOK", "STAGE"], [_row(each, jobs) for each in jobs.items]
         left = page.width - sum(max(map(len, column)) + len(GAP) for column in zip(heads, *rows, strict=True))
         room = max(left, _SHORTEST_CAUSE) * (1 if screen.is_pipe else _LINES_OF_CAUSE)
         for row, each in zip(rows, jobs.items, strict=True):
             cause = each.findings[0]
             row.append(shortened(cause.text if len(cause.text) <= room else cause.details, room))
         page.gap()
-        add_listing(page, (*heads, "CAUSE"), rows, align="<>><~")
+        add_listing(page, (*heads, "CAUSE"), rows, align="<>><<~")
     if jobs.guessed:
         page.gap()
         page.line(jobs.guessed)
@@ -47,4 +48,10 @@ def _row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
     job, since = each.job, each.waiting_since
     name = f"{job.kind.lower()}/{job.name if jobs.namespace else f'{job.namespace}/{job.name}'}"
     age = "-" if since is None else duration(max(parse_rfc3339(jobs.at.time) - parse_rfc3339(since), 0))
-    return [name, age, "-" if each.cards is None else gpu_figure(each.cards), each.findings[0].stage]
+    return [
+        name,
+        age,
+        "-" if each.cards is None else gpu_figure(each.cards),
+        each.outlook or Outlook.UNKNOWN,
+        each.findings[0].stage,
+    ]

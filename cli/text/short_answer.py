@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 from ganger.cli.console import STYLES
 from ganger.cli.text.lines import LABEL, Command, TextLines, shortened, wrapped
 from ganger.domain.findings.finding import Effect, Stage
-from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.long_messages import cut_message
 from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.queries.why.answer.headline import (
+    caveat_of,
     headline_of,
     other_findings,
     quotes_of,
@@ -44,7 +44,7 @@ _MOST_WARNINGS: Final = 3
 _LONGEST_QUOTE: Final = 600
 _LONGEST_WARNING: Final = 240
 _MOST_OTHERS: Final = 4
-_MOST_REMEDIES: Final = 3
+_MOST_REMEDIES: Final = 4
 _DOUBTS: Final = "Not checked"
 _COLOURS: Final = {Effect.BLOCKS: "red", Effect.CLEARED: "green"}
 
@@ -152,37 +152,35 @@ def add_quotes(page: TextLines, answer: Explanation, room: Room | None, *, exact
 def add_remedies(
     page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, must_fit: bool
 ) -> int:
-    """Returns how many are left out. One line stays free for the answer's end, and one for the policy.
+    """Add the remedies and the note on their rivals. Returns how many remedies are left out.
 
-    The first remedy is always there. If it `must_fit` and does not, it lacks its commands.
+    The first remedy is always there. If it `must_fit` and does not, it lacks its commands. One line stays
+    free for the answer's end.
     """
-    remedies, shown = remedies_of(answer), 0
-    width, usual = page.fact_width, page.scaled(USUAL_LINES)
-    policy = [line for each in remedies[1:] if each.kind == USE_POLICY for line in remedy_lines(each, width)]
-    first_to_stop = next((each for each in remedies if each.loses), None)  # it names who has the room
+    every, width = remedies_of(answer), page.fact_width
     limit = _limit_of_search(answer, width, is_whole=is_whole)
-    for remedy in remedies:
-        if shown and remedy.kind == USE_POLICY:
-            continue
+    failures = [line for each in answer.would_help_failures or () for line in wrapped(each, width)]
+
+    def notes(remedies: Sequence[HelpfulChange]) -> list[str]:
+        return [*wrapped(caveat_of(remedies), width, None if is_whole else page.scaled(2)), *failures]
+
+    shown: list[HelpfulChange] = []
+    for remedy in every if is_whole else [each for each in every if each.level == 1][:_MOST_REMEDIES]:
         lines = list(remedy_lines(remedy, width))
-        length = len(page.lines) + len("\n".join(lines).splitlines()) + 1 + len(limit)
-        length += len(policy) if shown else 0
-        is_spare = shown >= _MOST_REMEDIES and remedy is not first_to_stop
-        if not is_whole and (is_spare or length > usual):
+        left = page.scaled(USUAL_LINES) - len(page.lines) - 1 - len(limit) - len(notes([*shown, remedy]))
+        if not is_whole and len("\n".join(lines).splitlines()) > left:
             if shown:
                 break  # a later remedy does more harm, so it does not take the place of this one
             if must_fit:
-                lines = _without_commands(remedy, width, usual - len(page.lines) - 1 - len(limit))
+                lines = _without_commands(remedy, width, left)
         page.passage("" if shown else "Would help", lines)
-        shown += 1
-    if policy and (is_whole or (shown and len(page.lines) + len(policy) + 1 + len(limit) <= usual)):
-        page.passage("", policy)
-        shown += 1
-    if not remedies:
+        shown.append(remedy)
+    if not shown:
         none = why_no_help(answer) if searched else "not searched for, since --deadline is 0"
         page.passage("Would help", wrapped(none, width, None if is_whole else page.scaled(3)))
     page.passage("", limit)
-    return len(remedies) - shown
+    page.passage("Note", notes(shown))
+    return len(every) - len(shown)
 
 
 def _limit_of_search(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:

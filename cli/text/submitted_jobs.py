@@ -8,7 +8,7 @@ from typing import Final
 from ganger.cli.text.lines import Cell, TextLines
 from ganger.cli.text.short_answer import remedy_lines
 from ganger.domain.findings.finding import Effect
-from ganger.queries.why.answer.headline import distinct_remedies
+from ganger.queries.why.answer.headline import caveat_of, distinct_remedies
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 
 _MOST_REMEDIES: Final = 3
@@ -37,14 +37,12 @@ def add_submitted(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str,
     rows += [("Assumed", sentence) for sentence in job.assumed]
     rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
     remedies = distinct_remedies(job.would_help)
-    rows += [
-        ("Would help", line)
-        for each in remedies[:_MOST_REMEDIES]
-        for line in remedy_lines(each, page.fact_width)
-    ]
+    shown = [each for each in remedies if each.level == 1][:_MOST_REMEDIES]
+    rows += [("Would help", line) for each in shown for line in remedy_lines(each, page.fact_width)]
     if job.would_help_cut_off:
         rows.append(("Would help", f"the search{' for more' if remedies else ''} reached its limit"))
-    if len(remedies) > _MOST_REMEDIES:
+    rows += [("Note", note) for note in filter(None, [caveat_of(shown)])]
+    if len(remedies) > len(shown):
         rows.append(("More", f"-o json has all {len(remedies)} changes that would help"))
     for label, lines in groupby(rows, itemgetter(0)):
         for index, (_, line) in enumerate(lines):

@@ -1,7 +1,8 @@
-"""Delete other Pods and groups that run, and that have something which the waiting Pods lack."""
+"""Other jobs that run, and have something which the waiting Pods lack: wait for them, or delete them."""
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import islice
 
 import msgspec
@@ -15,12 +16,12 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.state.objects import Pod
 
 _MOST = 64
-"""No more of them are tried."""
+"""So many jobs of each sort are tried first."""
 
 
-class _Unit(msgspec.Struct, frozen=True):
-    """Pods that are deleted together, of which some are `running`. They have `claimed` devices or volumes
-    that the waiting Pods may need."""
+class _Unit(msgspec.Struct, frozen=True, eq=False):
+    """The Pods of one job, of which some are `running`. They have `claimed` devices or volumes that the
+    waiting Pods may need."""
 
     subject: str
     priority: int
@@ -30,49 +31,92 @@ class _Unit(msgspec.Struct, frozen=True):
 
 
 class _Units:
-    """The units of running Pods. Each is made once, when it is first needed."""
+    """The units of running Pods, or with `only_ending` those that can end. Each is made when it is needed."""
 
-    def __init__(self, context: SearchContext) -> None:
-        self._context = context
-        self._made: dict[str, _Unit] = {}
+    def __init__(self, context: SearchContext, *, only_ending: bool = False) -> None:
+        self._context, self._only_ending = context, only_ending
+        self._of_pod: dict[str, _Unit | None] = {}
 
     def of(self, pods: Iterable[Pod]) -> Iterator[_Unit]:
         """The units of those of `pods` that may be deleted, each once."""
         seen: set[str] = set()
-        for pod in filter(self._context.may_delete, pods):
-            subject = self._context.state.entity_name(pod)
-            if subject not in self._made:
-                self._made[subject] = _unit_of(self._context, pod)
-            if subject not in seen:
-                seen.add(subject)
-                yield self._made[subject]
+        for pod in pods:
+            if pod.key not in self._of_pod and self._context.may_delete(pod):
+                self._add_job_of(pod)
+            if (unit := self._of_pod.get(pod.key)) is not None and unit.subject not in seen:
+                seen.add(unit.subject)
+                yield unit
 
     def wherever(self, matches: Callable[[Pod], object]) -> Iterator[_Unit]:
         """The units with a Pod that `matches`: lower priorities first, and single Pods before groups."""
         pods = (pod for on_node in self._context.pods_by_node.values() for pod in on_node if matches(pod))
         return self.of(sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key)))
 
+    def _add_job_of(self, pod: Pod) -> None:
+        """The unit lacks the Pods that are being deleted already."""
+        context, job = self._context, self._context.job_of(pod)
+        keys = dict.fromkeys(each.key for each in (pod, *job.pods) if each.key in context.state.pods)
+        left = (each for each in map(context.state.pods.__getitem__, keys) if each.deletion is None)
+        pods = tuple(sorted(left, key=lambda each: (each.arrival, each.key)))
+        running = [each for each in pods if each.node is not None and not each.terminal]
+        unit = None
+        if running and not any(map(context.is_own, pods)) and (not self._only_ending or job.can_end()):
+            priority = max(each.spec.priority for each in running)
+            unit = _Unit(job.subject, priority, pods, len(running), context.claims.held_by(running))
+        self._of_pod |= dict.fromkeys(keys, unit)
+
 
 def remove_others(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Delete as few others as are enough; lower priorities and fewer Pods come first.
+    """Delete other jobs, of which none could be spared; lower priorities and fewer Pods come first.
 
     If the claims of some are in the way, those come before all others.
     """
-    units = _Units(context)
+    if (proved := _fewest_jobs(context, prover, *_candidates(context, prover, _Units(context)))) is not None:
+        yield proved
+
+
+def end_others(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """As `remove_others`, for the jobs that can end by themselves. All of them are tried, if need be."""
+    units = _Units(context, only_ending=True)
+    nearest, guess = _candidates(context, prover, units)
+    proved = _fewest_jobs(context, prover, nearest, guess)
+    if proved is None:
+        pods = (pod for node in context.shortfall.nearest() for pod in context.pods_by_node.get(node, ()))
+        if len(every := _distinct([*nearest, *units.of(pods)])) > len(nearest):
+            proved = _fewest_jobs(context, prover, every, 0)
+    if proved is not None:
+        yield proved
+
+
+def _candidates(context: SearchContext, prover: Prover, units: _Units) -> tuple[list[_Unit], int]:
+    """Return the units that may be in the way, the likeliest first, and how many seem to be enough."""
     for_room, guess = _for_room(context, units)
     candidates = _distinct([*for_room, *islice(_against_rules(context, units), _MOST)])
     if holders := _holders(context, units):
         rest = [unit for unit in candidates if not unit.claimed]
         if not rest or not prover.starts_with(_remove(context, rest).edits):
-            candidates, guess = [*holders, *rest], 0
-    proved = prover.fewest(
-        candidates,
+            return [*holders, *rest], 0
+    return candidates, guess
+
+
+def _fewest_jobs(context: SearchContext, prover: Prover, units: Sequence[_Unit], guess: int) -> Remedy | None:
+    return prover.fewest(
+        units,
         lambda chosen: _remove(context, sorted(chosen, key=_harm)),
         guess=guess,
-        size=lambda chosen: sum(unit.running for unit in chosen),
+        surely_needed=partial(_surely_needed, context),
     )
-    if proved is not None:
-        yield proved
+
+
+def _surely_needed(context: SearchContext, units: Sequence[_Unit]) -> set[_Unit]:
+    """Return the units that a count shows to be needed. It knows no preemption or terminating Pod."""
+    state = context.state
+    lowest = min((*state.bound_priorities, *state.group_priorities), default=context.entity.priority)
+    on_nodes = (pod for pods in context.pods_by_node.values() for pod in pods)
+    if lowest < context.entity.priority or any(pod.deletion for pod in on_nodes):
+        return set()
+    is_needed = context.shortfall.surely_needed([unit.pods for unit in units])
+    return {unit for unit, needed in zip(units, is_needed, strict=True) if needed}
 
 
 def _harm(unit: _Unit) -> tuple[int, int, str]:
@@ -119,12 +163,7 @@ def _enough(context: SearchContext, units: Sequence[_Unit], missing: int, node: 
     """How many of the first `units` make room for `missing` Pods, on `node` if given; 0 if all do not."""
     freed: dict[str, Counter[str]] = {}
     for count, unit in enumerate(units, 1):
-        for pod in unit.pods:
-            if pod.node is not None and pod.node in context.state.nodes and node in (None, pod.node):
-                there = freed.setdefault(pod.node, Counter())
-                missing += context.shortfall.room_on(pod.node, there)
-                there.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
-                missing -= context.shortfall.room_on(pod.node, there)
+        missing -= context.shortfall.add_freed(freed, (pod for pod in unit.pods if node in (None, pod.node)))
         if missing <= 0:
             return count
     return 0
@@ -165,29 +204,14 @@ def _is_on_useful_node(context: SearchContext, unit: _Unit) -> bool:
     return any(map(context.claims.could_be_served_on, nodes))
 
 
-def delete_owners(context: SearchContext, pods: Iterable[Pod]) -> Remedy:
-    """The change that deletes `pods`, each with the whole group that it is in."""
-    return _remove(context, sorted(_Units(context).of(pods), key=lambda unit: unit.pods[0].arrival))
-
-
-def _unit_of(context: SearchContext, pod: Pod) -> _Unit:
-    """The unit of `pod`, which runs. It lacks the Pods that are being deleted already."""
-    state, subject = context.state, context.state.entity_name(pod)
-    kind, _, key = subject.partition("/")
-    members = () if kind == "Pod" else map(state.members_of, state.leaves_of(kind, key))
-    keys = {pod.key, *(key for each in members for key in (*each.bound, *each.pending, *each.foreign))}
-    left = (each for each in map(state.pods.__getitem__, keys) if each.deletion is None)
-    pods = sorted(left, key=lambda each: (each.arrival, each.key))
-    running = [each for each in pods if each.node is not None]
-    priority = max(each.spec.priority for each in running)
-    return _Unit(subject, priority, tuple(pods), len(running), context.claims.held_by(running))
-
-
 def _remove(context: SearchContext, units: Sequence[_Unit]) -> Remedy:
-    edits: list[Edit] = []
-    for unit in units:
-        edits += [DeleteObject("Pod", pod.key) for pod in unit.pods]
-        edits += [DeleteObject(group.kind, group.key) for group in reversed(context.groups_as(unit.subject))]
+    """A tree of groups goes with its Pods, unless another job has Pods in it."""
+    state, edits = context.state, list[Edit]()
+    keys = {pod.key for unit in units for pod in unit.pods}
+    edits += (DeleteObject("Pod", pod.key) for unit in units for pod in unit.pods)
+    for root in dict.fromkeys(state.entity_name(pod) for unit in units for pod in unit.pods if pod.group):
+        if all(pod.key in keys or pod.deletion for pod in state.bound_below(*root.split("/", 1))):
+            edits += (DeleteObject(group.kind, group.key) for group in reversed(context.groups_as(root)))
     return deletion_of([Ref.of(unit.subject) for unit in units], edits)
 
 

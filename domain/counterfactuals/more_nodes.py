@@ -1,106 +1,89 @@
-"""Add nodes like existing ones or, if none of those is enough, one node that fits."""
+"""Add nodes like existing ones or, if none of those is enough, nodes with what the others lack."""
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
-from functools import partial
+from functools import partial, reduce
 from itertools import count, islice
+from operator import add, or_
+from typing import Final, NamedTuple
 
 from ganger.domain.counterfactuals.claims.node_drivers import NodeDrivers
 from ganger.domain.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.domain.counterfactuals.node_labels import labels_for
 from ganger.domain.counterfactuals.search_context import SearchContext
+from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.readable_amounts import readable, round_quota, scarce_first
 from ganger.domain.kube.resources import PODS, quantity_of
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.topology_counts import HOSTNAME
+from ganger.domain.state.asks import fewest_lacking
 from ganger.domain.volumes.topology import ZONE
 
-_MOST = 128
-"""The smallest number of nodes is searched up to this."""
-
-_MOST_TESTED = 5_000
+_MOST_TESTED: Final = 5_000
 """The size of the largest cluster that Kubernetes supports. No trial adds more nodes than that."""
 
-_KINDS = 8
+_KINDS: Final = 8
+
+
+class _NewNodes(NamedTuple):
+    """The model of each node that may be added, in order. The first `guess` nodes seem to be enough."""
+
+    models: Sequence[str]
+    guess: int
 
 
 def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Add as few nodes of one kind as are enough; if several kinds need as many, the first by name.
-
-    If no kind is enough, and a Pod does not fit any kind, add one node with capacity for all waiting Pods.
-    """
-    models = list(islice(_models(context), _KINDS))
-    if context.rivals.is_simulated or not context.rivals.demands:
-        made = _fewest(context, prover, models) or _for_all_rivals(context, prover, models)
-    else:
-        made = _for_all_rivals(context, prover, models) or _fewest(context, prover, models)
-    if made is None and prover.was_contested and not context.rivalry.can_count:
-        made = _doubled(context, prover, models)
-    if made is None and _lacks_a_kind(context):
-        made = prover.prove(_fitting_node(context))
-    if made is None and context.claims.any_volumes:
-        made = _in_other_zone(context, prover)
-    if made is not None:
-        yield made
-
-
-def _fewest(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
-    """The fewest nodes, found by trials. Behind a long line, only as many as the job has Pods are tried."""
+    """Add as few nodes as are enough for the job itself; of kinds that need as many, the first by name."""
+    models, most = _models(context), min(len(context.to_place), _MOST_TESTED)
+    of_one_kind = (_NewNodes([each] * most, context.shortfall.nodes_like(each)) for each in models[:_KINDS])
     best: tuple[int, Remedy] | None = None
-    for_all = 0 if context.rivals.is_long else min(context.rivals.pods + len(context.waiting), _MOST)
-    taken: set[tuple[object, ...]] = set()
-    for model in models:
-        if taken and _use_for_others(context, model) in taken:
-            continue
-        guess, add = context.shortfall.nodes_like(model), partial(_add, context, model)
-        if best is None:
-            best = prover.least(min(len(context.to_place), _MOST), add, guess=guess, beyond=for_all)
-        elif guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
-            best = prover.least(best[0] - 1, add, guess=guess) or best
-        if best is None and prover.outnumbered:
-            taken.add(_use_for_others(context, model))
-    return None if best is None else best[1]
+    for new in (*_in_several_domains(context, models), *of_one_kind):
+        if best is None or new.guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
+            limit = len(new.models) if best is None else min(len(new.models), best[0] - 1)
+            best = prover.least(limit, partial(_add, context, new.models), guess=new.guess) or best
+    if best is None and _lacks_a_kind(context):
+        requests = [
+            Counter({name: int(amount) for name, amount in pod.spec.shape.requests})
+            for pod in context.waiting
+        ]
+        best = _of_new_kind(context, prover, reduce(or_, requests), most)
+        if best is None and len(requests) > 1:  # the Pods may have to share one node
+            best = _of_new_kind(context, prover, reduce(add, requests), 1)
+    if best is None and models and context.claims.any_volumes:
+        best = _in_other_zone(context, prover, [models[0]] * most)
+    if best is not None:
+        yield best[1]
 
 
-def _for_all_rivals(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
-    """As many nodes as leave room for the job in any order of its rivals. One trial confirms the count."""
-    if not context.rivalry.can_count:
-        return None
-    counted = ((context.rivalry.nodes_needed(_as_new(context, model)), model) for model in models)
-    for number, model in sorted(((n, model) for n, model in counted if n), key=lambda each: each[0]):
-        if number > _MOST_TESTED:
-            return None if prover.has_other_edits else _too_many(model, number)
-        if (proved := prover.prove(_add(context, model, number))) is not None:
-            return proved
-    return None
-
-
-def _too_many(model: str, number: int) -> Remedy:
-    """It has no edits, so it is not called tested."""
-    words = f"add {number} nodes like {model}; ganger does not try more than {_MOST_TESTED}"
-    return Remedy(
-        kind="addNodes", phrase=(words,), subjects=(f"Node/{model}",), before="0", after=str(number)
+def _in_several_domains(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
+    """For a tree whose groups each need one domain: the nodes that complete the nearest domains."""
+    inner = next((each for each in context.groups[1:] if each.topology_key), None)
+    if inner is None:
+        return
+    state, root = context.state, context.groups[0]
+    pods = fewest_lacking(state, state.forest.tree(inner))
+    shortfall = RoomShortfall(state, context.to_place, pods, inner.topology_key)
+    by_outer_domain: dict[str | None, dict[str, list[str]]] = {}
+    for model in sorted(models, key=shortfall.nodes_like):
+        labels = state.nodes.facts(model).labels
+        if domain := labels.get(inner.topology_key or ""):
+            domains = by_outer_domain.setdefault(labels.get(root.topology_key or ""), {})
+            domains.setdefault(domain, [model] * shortfall.nodes_like(model))
+    plans = (
+        [model for nodes in islice(domains.values(), root.min_count) for model in nodes]
+        for domains in by_outer_domain.values()
+        if len(domains) >= root.min_count
     )
-
-
-def _doubled(context: SearchContext, prover: Prover, models: Sequence[str]) -> Remedy | None:
-    """Where counting cannot tell: twice as many nodes in each trial, up to one node for each Pod."""
-    most = min(context.rivals.pods + len(context.to_place), _MOST_TESTED)
-    if not models or (not context.rivals.is_long and most <= _MOST):
-        return None  # `_fewest` has searched all these numbers
-    number = len(context.to_place)
-    while number < most:
-        number = min(2 * number, most)
-        if (proved := prover.prove(_add(context, models[0], number))) is not None:
-            return proved
-    return None
+    if plan := min(filter(None, plans), key=len, default=None):
+        yield _NewNodes(plan, len(plan))
 
 
 def _as_new(context: SearchContext, model: str) -> NodeFacts:
@@ -108,50 +91,55 @@ def _as_new(context: SearchContext, model: str) -> NodeFacts:
     return node_facts(node)
 
 
-def _use_for_others(context: SearchContext, model: str) -> tuple[object, ...]:
-    """A node's size, and which refused Pods could use it. A line takes all nodes that agree in this."""
-    state, facts = context.state, context.state.nodes.facts(model)
-    shapes = (shape for each in state.queue.wake_conditions() for shape in each.shapes)
-    refused = (shape for each in state.queue.refused.lines if each for shape, _ in each.counts)
-    return *sorted(facts.allocatable.items()), *(
-        could_have(facts, shape, ()) for shape in (*shapes, *refused)
-    )
-
-
-def _in_other_zone(context: SearchContext, prover: Prover) -> Remedy | None:
-    """Nodes of the first kind that is large enough, in a zone that has only other kinds."""
-    model, nodes = next(_models(context), None), context.state.nodes
-    if model is None or ZONE not in nodes.facts(model).labels:
+def _in_other_zone(
+    context: SearchContext, prover: Prover, models: Sequence[str]
+) -> tuple[int, Remedy] | None:
+    """Nodes like `models`, in a zone that has only other kinds."""
+    nodes = context.state.nodes
+    if ZONE not in (labels := nodes.facts(models[0]).labels):
         return None
     zones = {nodes.facts(name).labels.get(ZONE, "") for name in context.state.node_records}
-    for zone in sorted(zones - {"", nodes.facts(model).labels[ZONE]})[:_KINDS]:
-        found = prover.least(min(len(context.waiting), _MOST), partial(_add, context, model, zone=zone))
-        if found is not None:
-            return found[1]
+    for zone in sorted(zones - {"", labels[ZONE]})[:_KINDS]:
+        if (found := prover.least(len(models), partial(_add, context, models, zone=zone))) is not None:
+            return found
     return None
 
 
-def _models(context: SearchContext) -> Iterator[str]:
-    """One node of each kind on which a waiting Pod would fit if the node were empty.
+def _models(context: SearchContext) -> list[str]:
+    """One node of each kind on which a waiting Pod would fit if the node were empty; the best kind first.
 
     Nodes which could serve its volumes and devices come first. Those that it may not use come last: they help
     only together with another change.
     """
-    serves = context.claims.could_be_served_on
-    kinds: set[tuple[object, ...]] = set()
-    unusable: list[str] = []
+    serves, kinds = context.claims.could_be_served_on, dict[object, str]()
     for name in sorted(context.state.node_records, key=lambda node: (not serves(node), node)):
-        facts = context.state.nodes.facts(name)
-        kind = _kind(facts), NodeDrivers(context, name).kind
-        if kind not in kinds and any(_is_enough(context, facts, shape) for shape in context.shapes):
-            if context.rivalry.may_use(
-                _as_new(context, name) if facts.taints or facts.unschedulable else facts
-            ):
-                yield name
-            else:
-                unusable.append(name)
-        kinds.add(kind)
-    yield from unusable
+        kinds.setdefault((_kind(context.state.nodes.facts(name)), NodeDrivers(context, name).kind), name)
+    large = (
+        name
+        for name in kinds.values()
+        if any(_is_enough(context, context.state.nodes.facts(name), shape) for shape in context.shapes)
+    )
+    return sorted(
+        large,
+        key=lambda name: (not _may_use(context, name), not serves(name), context.shortfall.nodes_like(name)),
+    )
+
+
+def _may_use(context: SearchContext, model: str) -> bool:
+    """Return True if a waiting Pod may use a new node like `model`, in the domain of the bound members."""
+    state, node = context.state, context.state.nodes.facts(model)
+    if node.taints or node.unschedulable:
+        node = _as_new(context, model)
+    if context.groups and (key := context.groups[0].topology_key):
+        bound = state.bound_below(context.entity.kind, context.entity.key)
+        taken = {
+            state.nodes.facts(pod.node).labels.get(key)
+            for pod in bound
+            if pod.node and pod.node in state.nodes
+        }
+        if key not in node.labels or taken - {node.labels[key]}:
+            return False
+    return any(could_have(node, shape) for shape in context.shapes)
 
 
 def _lacks_a_kind(context: SearchContext) -> bool:
@@ -190,29 +178,56 @@ def _is_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> boo
     return all(offered(resource) >= amount for resource, amount in asked.items())
 
 
-def _add(context: SearchContext, model: str, number: int, zone: str = "") -> Remedy:
-    names = islice(
-        (f"{model}-{n}" for n in count(1) if f"{model}-{n}" not in context.state.node_records), number
-    )
-    nodes = f"{number} nodes" if number > 1 else "a node"
-    drivers = NodeDrivers(context, model)
-    where = f", but in zone {zone}" if zone else _what_matters(context, model, drivers)
-    edits: list[ChangeObject] = []
-    for name in names:
-        edits += [ChangeObject("Node", model, partial(become_new_node, name, zone)), *drivers.copied_to(name)]
+def _add(context: SearchContext, models: Sequence[str], number: int, zone: str = "") -> Remedy:
+    """Return the remedy that adds a node like each of the first `number` of `models`."""
+    numbers, edits = Counter(models[:number]), list[ChangeObject]()
+    for model, copies in numbers.items():
+        drivers = NodeDrivers(context, model)
+        for name in islice(_free_names(context, model), copies):
+            edits += [
+                ChangeObject("Node", model, partial(become_new_node, name, zone)),
+                *drivers.copied_to(name),
+            ]
+    where = f", but in zone {zone}" if zone else _what_matters(context, models[0])
     return Remedy(
         kind="addNodes",
-        phrase=(f"add {nodes} like {model}{where}",),
+        phrase=(f"add {_nodes_and_domains(context, numbers)}{where}",),
         edits=tuple(edits),
-        subjects=(f"Node/{model}",),
+        subjects=tuple(f"Node/{model}" for model in numbers),
         before="0",
         after=str(number),
+        for_job=number,
     )
 
 
-def _what_matters(context: SearchContext, model: str, drivers: NodeDrivers) -> str:
+def _free_names(context: SearchContext, stem: str) -> Iterator[str]:
+    return (name for n in count(1) if (name := f"{stem}-{n}") not in context.state.node_records)
+
+
+def _nodes(number: int) -> str:
+    return f"{number} nodes" if number > 1 else "a node"
+
+
+def _nodes_and_domains(context: SearchContext, numbers: Mapping[str, int]) -> str:
+    """Return `2 nodes like n1 to rack r1`. `numbers` are by model. A domain is named if the job needs one."""
+    keys = [each.topology_key for group in context.groups for each in group.followers]
+    key = next(filter(None, (*keys, *(each.topology_key for each in reversed(context.groups)))), HOSTNAME)
+    domains = [context.state.nodes.facts(model).labels.get(key, model) for model in numbers]
+    (model, number), *others = numbers.items()
+    if _tells_name(model, key, domains[0]):
+        return f"{_nodes(sum(numbers.values()))} like {model}"
+    if not others:
+        return f"{_nodes(number)} like {model} to {kind_of_domain(key)} {domains[0]}"
+    racks = f"{len(domains)} {plural(kind_of_domain(key))}"
+    if len(set(numbers.values())) == 1:
+        return f"{_nodes(number)} to each of {racks}, such as {named(domains)}"
+    shares = (f"{number} to {domain}" for number, domain in zip(numbers.values(), domains, strict=True))
+    return f"{sum(numbers.values())} nodes to {racks}: {named(shares)}"
+
+
+def _what_matters(context: SearchContext, model: str) -> str:
     """What a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
-    zone = context.state.nodes.facts(model).labels.get(ZONE)
+    zone, drivers = context.state.nodes.facts(model).labels.get(ZONE), NodeDrivers(context, model)
     parts = [f"zone {zone}"] if zone and context.claims.any_volumes else []
     parts += [so_many(drivers.device_count, "device")] if drivers.device_count else []
     return f" ({', '.join(parts)})" if parts else ""
@@ -233,33 +248,46 @@ def become_new_node(name: str, zone: str, node: Manifest) -> None:
     remove_problem_taints(node)
 
 
-def _fitting_node(context: SearchContext) -> Remedy:
-    """A node with the requested resources of all waiting Pods, and the labels that they select."""
-    asked: Counter[str] = Counter()
+def _of_new_kind(
+    context: SearchContext, prover: Prover, asked: Counter[str], most: int
+) -> tuple[int, Remedy] | None:
+    """Nodes like the node that lacks least of what is `asked`, with what it lacks and the selected labels."""
     labels: dict[str, str] = {}
-    for pod in context.waiting:
-        shape = pod.spec.shape
-        asked.update({resource: int(amount) for resource, amount in shape.requests})
+    for shape in context.shapes:
         labels |= labels_for(shape)
-    amounts = {resource: quantity_of(resource, amount) for resource, amount in sorted(asked.items())}
-    what = [
-        f"{readable(resource, asked[resource])} {resource}" for resource in sorted(asked, key=scarce_first)
-    ]
-    pods = len(context.waiting)
-    what += [f"capacity for {so_many(pods, 'Pod')}"] if not amounts else []
-    text = f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
-    name = next(name for n in count(1) if (name := f"new-{n}") not in context.state.node_records)
-    node: Manifest = {
-        "apiVersion": "v1",
-        "kind": "Node",
-        "metadata": {"name": name, "labels": {HOSTNAME: name, **labels}},
-        "status": {"allocatable": {**amounts, PODS: str(pods)}},
-    }
-    return Remedy(
-        kind="addNodes",
-        phrase=(f"add a node with {', '.join(what)}{text}",),
-        edits=(PutObject(node),),
-        subjects=(f"Node/{name}",),
-        before="0",
-        after="1",
-    )
+    every = [context.state.nodes.facts(name) for name in context.state.nodes.names()]
+    sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
+    size = min(sizes, key=lambda each: _distance(asked, each), default=Counter({PODS: most}))
+    lacking = {name: round_quota(name, asked[name]) for name in sorted(asked - size, key=scarce_first)}
+    amounts = {name: quantity_of(name, amount) for name, amount in {**size, **lacking}.items()}
+    words = ", ".join(f"{readable(name, amount)} {name}" for name, amount in lacking.items())
+    words = f" with {words}" if words else ""
+    words += f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
+
+    def new_nodes(number: int) -> Remedy:
+        names = list(islice(_free_names(context, "new"), number))
+        nodes = (
+            {
+                "apiVersion": "v1",
+                "kind": "Node",
+                "metadata": {"name": name, "labels": {HOSTNAME: name, **labels}},
+                "status": {"allocatable": amounts},
+            }
+            for name in names
+        )
+        return Remedy(
+            kind="addNodes",
+            phrase=(f"add {_nodes(number)}{words}",),
+            edits=tuple(map(PutObject, nodes)),
+            subjects=(f"Node/{names[0]}",),
+            before="0",
+            after=str(number),
+            for_job=number,
+        )
+
+    return prover.least(most, new_nodes)
+
+
+def _distance(asked: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
+    """The sort key of node sizes: few resources are lacking, and it has much of the scarcest ones."""
+    return len(asked - size), [-size[name] for name in sorted(asked, key=scarce_first)]

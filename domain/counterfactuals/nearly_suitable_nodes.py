@@ -1,11 +1,9 @@
-"""Make nearly suitable nodes suitable: uncordon some, delete a few Pods on others, repair others."""
+"""Make nearly suitable nodes suitable: uncordon some, and repair others."""
 
 from collections.abc import Iterator, Sequence
-from itertools import islice
 
 from ganger.domain.counterfactuals.changes import together
 from ganger.domain.counterfactuals.cordons import can_reopen, reopen_some, uncordon_some
-from ganger.domain.counterfactuals.deletions import delete_owners
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.errors import PluginError
@@ -19,8 +17,8 @@ _MOST_NODES = 16
 
 def clear_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Make as few nearly suitable nodes suitable as are enough, those with the smallest change first."""
-    clearable = (near for near in _nodes(context) if all(map(context.may_delete, near.pods)))
-    proved = prover.fewest(list(islice(clearable, _MOST_NODES)), lambda nodes: _clear(context, nodes))
+    nearest = {near.node: near for near in _nodes(context)[:_MOST_NODES]}
+    proved = prover.fewest(list(nearest), lambda names: _clear(context, [nearest[name] for name in names]))
     if proved is not None:
         yield proved
 
@@ -32,17 +30,17 @@ def _nodes(context: SearchContext) -> list[NearNode]:
     try:
         for pod in first_of_shape.values():
             for near in Suitability(context.state, pod, context.state.at).near:
-                if _can_clear(context, near, pod):
+                if not near.pods and _can_clear(context, near, pod):
                     found.setdefault(near.node, near)
     except PluginError:
         return []
-    return sorted(found.values(), key=lambda near: (near.effort, len(near.pods)))
+    return sorted(found.values(), key=lambda near: near.effort)
 
 
 def _can_clear(context: SearchContext, near: NearNode, pod: Pod) -> bool:
     if near.kind is CauseKind.TAINTS:
         return can_reopen(context.state.nodes.facts(near.node), pod.spec.shape.tolerations)
-    return near.kind is CauseKind.CORDONS or bool(near.pods)
+    return near.kind is CauseKind.CORDONS
 
 
 def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
@@ -50,8 +48,6 @@ def _clear(context: SearchContext, nodes: Sequence[NearNode]) -> Remedy:
     changes = []
     if cordoned := [near.node for near in nodes if near.kind is CauseKind.CORDONS]:
         changes.append(uncordon_some(cordoned))
-    if pods := [pod for near in nodes for pod in near.pods]:
-        changes.append(delete_owners(context, pods))
     if tainted := [near.node for near in nodes if near.kind is CauseKind.TAINTS]:
         changes.append(reopen_some([context.state.nodes.facts(name) for name in tainted]))
     return together(*changes)

@@ -60,7 +60,7 @@ class ProtectedPods:
         is_tied = any(
             _is_tied(pod, other, self._state.nodes.pods_on_nodes.namespaces) for pod in self._waiting
         )
-        return is_tied or other.subject in self._workloads or _is_of_system(other)
+        return is_tied or other.subject in self._workloads or is_of_system(other)
 
 
 def _is_tied(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
@@ -77,7 +77,7 @@ def _is_tied(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
     )
 
 
-def _is_of_system(pod: Pod) -> bool:
+def is_of_system(pod: Pod) -> bool:
     """By the priorities that Kubernetes keeps for itself, and by the usual names of such namespaces."""
     return (
         pod.spec.priority > HIGHEST_USER_PRIORITY

@@ -1,16 +1,14 @@
 """The rivals of a waiting job: other waiting Pods, which can take new capacity before the job gets it.
 
-A trial shows one order of the Pods. That is enough where ganger decides. But another scheduler orders Pods of
-one priority by their backoffs, which no object shows, and chooses among equal nodes at random. There a change
-helps only if the job fits in any order, and `Rivalry` counts whether it does. Counting also spares a trial
-the attempts of a long line.
+A trial schedules the job alone. But kube-scheduler orders Pods of one priority by their backoffs, which no
+object shows, and chooses among equal nodes at random. Jobs also end one by one, and a small rival fits before
+the job does. So a change is sure to help only if the job fits in any order, and `Rivalry` counts that.
 """
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
-from functools import cached_property
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Mapping
+from functools import cached_property, reduce
 
 import numpy as np
 
@@ -20,6 +18,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import could_have, eligibility
+from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.asks import demand_of
@@ -28,35 +27,16 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
 
-_LONG_LINE: Final = 32
-"""With more rivals, a search cannot afford to schedule all of them in each trial."""
 
-
-class Rivals(NamedTuple):
-    """How many rivals have each demand. If the order `is_simulated`, a trial shows what would happen."""
-
-    demands: Mapping[Demand, int]
-    is_simulated: bool
-
-    @property
-    def entities(self) -> int:
-        return sum(self.demands.values())
-
-    @property
-    def pods(self) -> int:
-        return sum(number * count for demand, number in self.demands.items() for _, count in demand.counts)
-
-    @property
-    def is_long(self) -> bool:
-        return self.entities > _LONG_LINE
-
-
-def rivals_of(state: State, own: Entity, incoming: Iterable[Demand] = ()) -> Rivals:
-    """All that wait beside `own`. `incoming` are Pods that do not exist yet, which a queue would let in."""
-    others = (each for each in state.queue.entities.values() if each is not own)
-    queued = Counter(filter(None, (_demand(state, each) for each in others)))
-    outside = Counter([*incoming, *_of_other_schedulers(state)])
-    return Rivals(queued + outside, is_simulated=not (state.others_decide or outside))
+def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, Demand]]:
+    """Yield all that wait beside `own`: entities, and the Pods that the queue of `ganger schedule` lacks."""
+    for entity in state.queue.entities.values():
+        if entity is not own and (demand := _demand(state, entity)) is not None:
+            yield entity, demand
+    for pod in state.pods.values() if state.schedules else ():
+        is_waiting = pod.node is None and pod.deletion is None and not pod.spec.gates
+        if is_waiting and state.stage_of(pod) is PodStage.FOREIGN:
+            yield pod, single_pods(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
 
 
 def single_pods(shape: PodShape, count: int, priority: int, scheduler: str) -> Demand:
@@ -75,14 +55,6 @@ def _demand(state: State, entity: Entity) -> Demand | None:
     return demand._replace(needed=1, topology_key=None) if is_of_queue or state.policy else demand
 
 
-def _of_other_schedulers(state: State) -> Iterator[Demand]:
-    """The queue of `ganger schedule` lacks these Pods. In a simulated cluster, nothing binds them."""
-    for pod in state.pods.values() if state.schedules else ():
-        is_waiting = pod.node is None and pod.deletion is None and not pod.spec.gates
-        if is_waiting and state.stage_of(pod) is PodStage.FOREIGN:
-            yield single_pods(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
-
-
 def needs_only_resources(state: State, pod: Pod) -> bool:
     """Whether other Pods can keep `pod` off a node by their requests alone."""
     spec, terms = pod.spec, pod.spec.peer.terms
@@ -92,10 +64,10 @@ def needs_only_resources(state: State, pod: Pod) -> bool:
 
 
 class Rivalry:
-    """The free capacity of `state` for the Pods of `own`, and the `rivals` that can take it first."""
+    """The free capacity of `state` for the Pods of `own`. Rivals are given as the number with each demand."""
 
-    def __init__(self, state: State, own: Entity, rivals: Rivals) -> None:
-        self._state, self._own, self._all_rivals = state, own, rivals
+    def __init__(self, state: State, own: Entity) -> None:
+        self._state, self._own = state, own
         self._pods = [pod for pod in state.pending_of(own) if pod.deletion is None]
         self._shapes = Counter(pod.spec.shape for pod in self._pods)
         root = None if own.is_pod else state.group_of(own.name)
@@ -108,45 +80,56 @@ class Rivalry:
         self._capacity = CapacityBound(state)
 
     @cached_property
-    def can_count(self) -> bool:
-        """Whether counting resources tells if the job fits. The other methods need that."""
+    def _can_count(self) -> bool:
+        """Whether counting resources tells if the job fits."""
         if self._state.config.added_plugins:
             return False  # a filter of another package can read more of a Pod than a Demand has
         if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
             return False
         return bool(self._pods) and all(needs_only_resources(self._state, pod) for pod in self._pods)
 
-    def fits_alone(self) -> bool:
-        """Whether the free capacity may be enough without any rival."""
-        return any(self._fits(domain, {}) for domain in self._rows)
+    def takers(self, rivals: Mapping[Demand, int]) -> list[Demand]:
+        """Return the rivals that can take the job's room; none if the job fits in any order.
 
-    def fits_in_any_order(self) -> bool:
-        rivals = self._that_may_fit()
-        return any(self._fits(domain, {}) and self._fits(domain, rivals) for domain in self._rows)
+        Where counting cannot tell, these are all rivals that fit on a node with room for the job.
+        """
+        rivals = self._that_may_fit(rivals)
+        if not rivals or (self._can_count and any(self._fits(domain, rivals) for domain in self._rows)):
+            return []
+        rows = [row for by_shape in self._rows.values() for some in by_shape.values() for row in some]
+        nodes = rows if rows and self._can_count else slice(None)
+        return [
+            rival
+            for rival in rivals
+            if any(
+                (self._capacity.by_node(shape, rival) * self._allowed)[nodes].any()
+                for shape, _ in rival.counts
+            )
+        ]
 
-    def nodes_needed(self, new: NodeFacts) -> int | None:
-        """With how many empty nodes like `new` the job fits in any order; None if no number is enough.
+    def nodes_needed(self, rivals: Mapping[Demand, int], new: NodeFacts, most: int) -> int | None:
+        """With how many empty nodes like `new` the job fits in any order; None if `most` are not enough.
 
         More nodes can let a rival gang fit, which then needs further nodes. So the number is raised until it
         lets no further rival in.
         """
-        domain, most = self._domain_of(new), self._all_rivals.pods + len(self._pods)
-        if domain is None:
+        if (domain := self._domain_of(new)) is None or not self._can_count:
             return None
-        rivals: Mapping[Demand, int] = {}
+        fitting: Mapping[Demand, int] = {}
 
         def is_enough(number: int) -> bool:
-            return self._fits(domain, rivals, new, number)
+            return self._fits(domain, fitting, new, number)
 
         while (number := bisect_left(range(most + 1), True, lo=1, key=is_enough)) <= most:
-            if len(more := self._that_may_fit(new, number)) <= len(rivals):
+            if len(more := self._that_may_fit(rivals, new, number)) <= len(fitting):
                 return number
-            rivals = more
+            fitting = more
         return None
 
-    def may_use(self, node: NodeFacts) -> bool:
-        """Whether one of the job's Pods could be placed on `node`, if that were empty."""
-        return self._domain_of(node) is not None and any(could_have(node, each) for each in self._shapes)
+    @cached_property
+    def _allowed(self) -> Mask:
+        """The nodes that one of the job's Pods may use."""
+        return reduce(np.logical_or, (eligibility(self._usage, shape).allowed for shape in self._shapes))
 
     def _domain_of(self, node: NodeFacts) -> str | None:
         """None if the job cannot use that domain. Without a constraint, all nodes are in one domain."""
@@ -172,7 +155,9 @@ class Rivalry:
                     rows.setdefault(domain, {}).setdefault(shape, []).append(row)
         return rows
 
-    def _that_may_fit(self, new: NodeFacts | None = None, number: int = 0) -> dict[Demand, int]:
+    def _that_may_fit(
+        self, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
+    ) -> dict[Demand, int]:
         """The rivals that may come first, and may get their minimum with `number` more nodes like `new`.
 
         A Pod of a lower priority can overtake a job that is in backoff, and stays if the job never preempts.
@@ -191,8 +176,7 @@ class Rivalry:
                 for shape, count in rival.counts
             )
 
-        demands = self._all_rivals.demands
-        return {each: count for each, count in demands.items() if may_come_first(each) and may_fit(each)}
+        return {each: count for each, count in rivals.items() if may_come_first(each) and may_fit(each)}
 
     def _fits(
         self, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0

@@ -1,8 +1,10 @@
 """The limits of a search for helpful changes."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Final
 
+from ganger.domain.errors import PluginError
 from ganger.domain.state.state import State
 
 DECISIONS: Final = 4_000
@@ -14,6 +16,9 @@ _FEWEST: Final = 300
 _OBJECTS_IN_ALL_DECISIONS: Final = 10_000_000
 _OVERHEAD: Final = 5_000
 """A decision in an empty cluster takes about as long as so many objects add to it."""
+
+SURVIVED_ERRORS: tuple[type[Exception], ...] = (Exception,)
+"""The errors that cost only one remedy. The tests survive none."""
 
 
 def decisions_for(objects: int) -> int:
@@ -28,12 +33,24 @@ class CutOff(Exception):
 class SearchBudget:
     """A number of `decisions`. Before each one `stop` is called, and ends the search if it returns True.
 
-    With None, the number follows from the size of the cluster, which `fit_to` tells it.
+    With None, the number follows from the size of the cluster, which `fit_to` tells it. `failures` has the
+    error of each search that has failed, by the name of the search.
     """
 
     def __init__(self, decisions: int | None = DECISIONS, stop: Callable[[], bool] = lambda: False) -> None:
         self._left = decisions
         self._stop = stop
+        self.failures: dict[str, str] = {}
+
+    @contextmanager
+    def searching(self, name: str) -> Iterator[None]:
+        """Keep an error of the search `name` in `failures`, so that the rest of the answer is not lost."""
+        try:
+            yield
+        except (CutOff, PluginError):
+            raise
+        except SURVIVED_ERRORS as error:
+            self.failures[name] = type(error).__name__
 
     def fit_to(self, state: State) -> None:
         """Take the number of decisions for a cluster of this size, unless one was given."""

@@ -1,36 +1,46 @@
 """The input of a search for helpful changes, and edits that recreate the waiting objects."""
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from typing import NamedTuple
 
 from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
 from ganger.domain.counterfactuals.protected_pods import ProtectedPods
-from ganger.domain.counterfactuals.rivals import Rivalry, Rivals
 from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.asks import fewest_lacking
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 
+class OtherJob(NamedTuple):
+    """A job that runs, with all its `pods`. `can_end` tells whether waiting for it makes sense."""
+
+    subject: str
+    pods: Sequence[Pod]
+    can_end: Callable[[], bool]
+
+
 @dataclass(frozen=True)
 class SearchContext:
-    """A State, the entity in it that waits, its rivals, and the manifests of its objects.
+    """A State, the entity in it that waits, and the manifests of its objects.
 
     `stored` returns the object of a kind and key as admission sees it, and `workload_of` what has made a Pod:
-    `Job/default/llama`. `imposed` are the entries that a queue puts into the nodeSelector of the Pods.
+    `Job/default/llama`. `job_of` returns the whole job of a Pod. `imposed` are the entries that a queue puts
+    into the nodeSelector of the Pods.
     """
 
     state: State
     entity: Entity
-    rivals: Rivals
     stored: Callable[[str, str], Manifest]
     workload_of: Callable[[Pod], str | None]
+    job_of: Callable[[Pod], OtherJob]
     imposed: Collection[tuple[str, str]] = ()
 
     @cached_property
@@ -46,14 +56,10 @@ class SearchContext:
     @cached_property
     def shortfall(self) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
-        needed = len(self.waiting)
-        if root is not None and root.kind == POD_GROUP:
-            needed = root.min_count - len(self.state.members_of(root.key).bound)
+        needed = (
+            len(self.waiting) if root is None else fewest_lacking(self.state, self.state.forest.tree(root))
+        )
         return RoomShortfall(self.state, self.to_place, needed, None if root is None else root.topology_key)
-
-    @cached_property
-    def rivalry(self) -> Rivalry:
-        return Rivalry(self.state, self.entity, self.rivals)
 
     @cached_property
     def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:

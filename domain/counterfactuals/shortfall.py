@@ -28,7 +28,7 @@ class RoomShortfall:
     def __init__(self, state: State, pods: Sequence[Pod], needed: int, topology_key: str | None) -> None:
         usage = state.nodes.for_cycle()
         shapes = Counter(pod.spec.shape for pod in pods)
-        ((shape, _),) = shapes.most_common(1)
+        ((shape, count),) = shapes.most_common(1)
         self._names, self._row, column = usage.columns.names, usage.columns.row, usage.columns.column
         self.resources = usage.columns.resources
         requests = ((name, min(int(amount), LARGEST)) for name, amount in shape.requests)
@@ -39,9 +39,13 @@ class RoomShortfall:
         self._is_mixed = len(shapes) > 1
         self._room, self._room_if_empty = self._room_in(self._free), self._room_in(self._whole)
         self._allowed = self._preferred = eligibility(usage, shape).allowed
+        self._needed, self._needed_of_shape = needed, needed - (len(pods) - count)
+        self._domains = [
+            each.labels.get(topology_key) if topology_key else "" for each in usage.columns.facts
+        ]
+        self._room_by_domain = self._by_domain(self._room)
         if topology_key is not None:
-            domains = [each.labels.get(topology_key) for each in usage.columns.facts]
-            self._preferred = self._allowed & self._best_domain(domains, needed)
+            self._preferred = self._allowed & self._best_domain()
         self.missing = max(needed - int(self._room[self._preferred].sum()), 1)
 
     def room_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
@@ -52,8 +56,42 @@ class RoomShortfall:
         )
 
     def nodes_like(self, model: str) -> int:
-        """How many empty nodes like `model` have room for the `missing` Pods."""
-        return -(-self.missing // max(int(self._room_if_empty[self._row[model]]), 1))
+        """How many empty nodes like `model` give the domain of `model` enough room; 0 if it has that."""
+        row = self._row[model]
+        missing = max(self._needed - self._room_by_domain[self._domains[row]], 0)
+        return -(-missing // max(int(self._room_if_empty[row]), 1))
+
+    def add_freed(self, freed: dict[str, Counter[str]], pods: Iterable[Pod], times: int = 1) -> int:
+        """Add what `pods` use to `freed`, which is by node. Returns for how many more Pods there is room."""
+        more = 0
+        for pod in pods:
+            if pod.node in self._row and not pod.terminal:
+                there = freed.setdefault(node := str(pod.node), Counter())
+                before = self.room_on(node, there)
+                for name, amount in ((PODS, 1), *pod.spec.shape.requests):
+                    there[name] += times * int(amount)
+                more += (self.room_on(node, there) - before) * bool(self._allowed[self._row[node]])
+        return more
+
+    def surely_needed(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
+        """Tell for each of `jobs` whether the room is too small if all jobs but that one end."""
+        freed: dict[str, Counter[str]] = {}
+        room = Counter(self._room_by_domain)
+
+        def end(pods: Sequence[Pod], times: int) -> None:
+            for pod in pods:
+                if more := self.add_freed(freed, [pod], times):
+                    room[self._domains[self._row[str(pod.node)]]] += more
+
+        for pods in jobs:
+            end(pods, 1)
+        enough = [domain for domain in room if domain is not None and room[domain] >= self._needed_of_shape]
+        needed = []
+        for pods in jobs:
+            end(pods, -1)
+            needed.append(bool(enough) and all(room[domain] < self._needed_of_shape for domain in enough))
+            end(pods, 1)
+        return needed
 
     def roomiest(self, nodes: Iterable[str], most: int) -> tuple[list[str], int]:
         """`nodes`, those with the most room first, and how many of them have room for the `missing` Pods.
@@ -90,13 +128,15 @@ class RoomShortfall:
         resources = ((amounts[name], asked) for name, asked in self._asked.items())
         return pods_that_fit_each(resources, np.full(len(self._names), 2**31))
 
-    def _best_domain(self, domains: Sequence[str | None], needed: int) -> Mask:
-        """The nodes of the domain with the most room, among those that are large enough."""
-        now: Counter[str] = Counter()
-        if_empty: Counter[str] = Counter()
+    def _by_domain(self, room: Whole) -> Counter[str | None]:
+        sums: Counter[str | None] = Counter()
         for row in np.flatnonzero(self._allowed).tolist():
-            if (domain := domains[row]) is not None:
-                now[domain] += int(self._room[row])
-                if_empty[domain] += int(self._room_if_empty[row])
-        best = max(sorted(now), key=lambda each: (min(if_empty[each], needed), now[each]), default=None)
-        return np.array([each == best for each in domains], dtype=np.bool_)
+            sums[self._domains[row]] += int(room[row])
+        return sums
+
+    def _best_domain(self) -> Mask:
+        """The nodes of the domain with the most room, among those that are large enough."""
+        now, if_empty = self._room_by_domain, self._by_domain(self._room_if_empty)
+        domains = sorted(each for each in now if each is not None)
+        best = max(domains, key=lambda each: (min(if_empty[each], self._needed), now[each]), default=None)
+        return np.array([each == best for each in self._domains], dtype=np.bool_)

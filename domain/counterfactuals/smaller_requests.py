@@ -44,11 +44,26 @@ def lower_requests(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
             distinct = {tuple(_requests(spec, resource).items()): spec for spec in specs}
             largest = max((amount for requests in distinct for _, amount in requests), default=0)
             lower = partial(_lower, context, pods, list(distinct.values()), resource, largest)
-            found = prover.least(max(largest - 1, 0) // _step(resource, largest), lower)
+            ceilings = _ceilings(context, resource, largest)
+            found = prover.least(len(ceilings), partial(lower, ceilings))
             if found is not None:
                 if not prover.starts_with((context.recreated_pods(pods, unchanged),)):
                     yield found[1]
                 return
+
+
+def _ceilings(context: SearchContext, resource: str, asked: int) -> Sequence[int]:
+    """Return the smaller requests that a user would choose, the largest first.
+
+    A large request gets whole cores or GiB. Devices come as all of a node, or in powers of two.
+    """
+    if resource in _STEPS or resource.startswith("hugepages-"):
+        step = _step(resource, asked)
+        return range((asked - 1) // step * step, 0, -step)
+    nodes = context.state.nodes
+    whole = {int(nodes.facts(name).allocatable.get(resource, 0)) for name in nodes.names()}
+    usual = {*whole, *(2**power for power in range(asked.bit_length()))}
+    return sorted((each for each in usual if 0 < each < asked), reverse=True)
 
 
 def _step(resource: str, asked: int) -> int:
@@ -73,10 +88,11 @@ def _lower(
     specs: Sequence[Manifest],
     resource: str,
     largest: int,
-    by: int,
+    ceilings: Sequence[int],
+    rank: int,
 ) -> Remedy:
-    """The change that puts the ceiling `by` steps below the `largest` request in `specs`."""
-    ceiling = largest - by * _step(resource, largest)
+    """The change that lowers the `largest` request in `specs` to one of `ceilings`, counted from 1."""
+    ceiling = ceilings[rank - 1]
     changes = dict.fromkeys(change for spec in specs for change in _changes(spec, resource, ceiling))
     remedy = Remedy(
         kind="lowerRequest",

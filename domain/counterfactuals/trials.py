@@ -1,37 +1,33 @@
 """Tests changes, and finds the smallest one of a kind.
 
-More is not always better: another gang that waits can take the room which a larger change makes. So a trial
-that fails tells one of two things. If no other Pod started by the change, it was too small, and so are all
-smaller ones. If others started, it was *contested*, and both smaller and larger changes can still help.
-But a larger one must first satisfy the line: the jobs ahead, each of which could have taken the same room.
+A trial schedules the job alone, so more of a change is never worse, and a search can bisect. Whether other
+waiting jobs can take the room is a later question, which `rivals.py` answers.
 """
 
-from collections.abc import Callable, Sequence
-from itertools import combinations
-from typing import NamedTuple, Protocol, TypeVar
+from bisect import bisect_left
+from collections.abc import Callable, Collection, Hashable, Sequence
+from functools import cache
+from typing import Final, NamedTuple, Protocol, TypeAlias, TypeVar
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Remedy
 
-T = TypeVar("T")
+T = TypeVar("T", bound=Hashable)
 
-_MOST_CONTESTED = 16
-"""After so many contested trials of one number, further ones count as too small."""
+SurelyNeeded: TypeAlias = Callable[[Sequence[T]], Collection[T]]
+"""Returns the items without which the other items are not enough, as far as a count can tell."""
 
-_FEW_ITEMS = 5
-"""Of no more items, all subsets are tried if their room is contested."""
+_FEW_ITEMS: Final = 4
+"""So few items are left out one by one, and not in halves."""
 
 
 class TrialResult(NamedTuple):
-    """Whether the object has `started`, the Pods `evicted` for that, and whether the edits have started Pods
-    of others. `line` is how many times the jobs ahead of it could fill the room."""
+    """Whether the object has `started`, and the Pods that it has `evicted` for that."""
 
     started: bool
     evicted: tuple[str, ...] = ()
-    contested: bool = False
-    line: int = 0
 
 
 class TrialFork(Protocol):
@@ -43,29 +39,52 @@ class TrialFork(Protocol):
     def __call__(self, edits: Sequence[Edit]) -> TrialResult: ...
 
 
+def least_enough(most: int, is_enough: Callable[[int], bool], guess: int = 0) -> int | None:
+    """Return the smallest number from 1 to `most` that is enough. A right `guess` takes two calls."""
+    low, high = 1, most + 1  # below `low` no number is enough; from `high` on, all are
+    for number in (guess, guess - 1, most):
+        if low <= number < high:
+            low, high = (low, number) if is_enough(number) else (number + 1, high)
+    least = bisect_left(range(most + 1), True, low, high, key=is_enough)
+    return least if least <= most else None
+
+
+def fewest_enough(
+    items: Sequence[T],
+    is_enough: Callable[[tuple[T, ...]], bool],
+    guess: int = 0,
+    surely_needed: SurelyNeeded[T] = lambda items: (),
+) -> tuple[T, ...]:
+    """Return items that are enough, of which none can be left out; empty if all items are not enough.
+
+    Earlier items are preferred. The first `guess` items are likely to be enough.
+    """
+    count = least_enough(len(items), lambda count: is_enough(tuple(items[:count])), guess)
+    kept = tuple(items[: count or 0])
+    parts, needed = [kept[:-1]], surely_needed(kept)  # the items before the last were not enough
+    while parts:
+        spare = dict.fromkeys(each for each in parts.pop() if each not in needed)
+        if not spare:
+            continue
+        if is_enough(rest := tuple(each for each in kept if each not in spare)):
+            kept, needed = rest, surely_needed(rest)
+        elif len(part := tuple(spare)) > 1:
+            size = 1 if len(part) <= _FEW_ITEMS else -(-len(part) // 2)
+            parts += (part[start : start + size] for start in range(0, len(part), size))
+    return kept
+
+
 class Prover:
     """Tests changes on forks, each between the edits `before` and `after`.
 
     `not_helpful` are those that did not help, in order. Of a number or a set, only the largest form is there.
-    `outnumbered` says that the last number was given up, since no change was large enough for the line.
     """
 
     def __init__(self, fork: TrialFork, before: Sequence[Edit] = (), after: Sequence[Edit] = ()) -> None:
         self._fork = fork
         self._before = before
         self._after = after
-        self._contested = 0
-        self.outnumbered = False
         self.not_helpful: list[Remedy] = []
-
-    @property
-    def has_other_edits(self) -> bool:
-        return bool(self._before or self._after)
-
-    @property
-    def was_contested(self) -> bool:
-        """Whether other jobs took the room in one of its trials."""
-        return self._contested > 0
 
     def prove(self, candidate: Remedy) -> Remedy | None:
         """`candidate`, if the object starts with it."""
@@ -78,36 +97,15 @@ class Prover:
         """Whether `edits` alone are enough, so that further changes are not needed."""
         return self._run(edits).started
 
-    def least(
-        self, most: int, make: Callable[[int], Remedy], *, guess: int = 0, beyond: int = 0
-    ) -> tuple[int, Remedy] | None:
-        """The smallest number from 1 to `most` for which the change `make(number)` helps, or None.
-
-        It takes two trials if that is `guess`. If `most` is contested, the search goes on up to `beyond`.
-        """
-        best: tuple[int, Remedy] | None = None
-        self.outnumbered = False
-        first = (guess, guess - 1, most)
-        spans, patience = [(1, most)], _MOST_CONTESTED  # the lowest span is last
-        while spans:
-            low, high = spans.pop()
-            if low > high:
-                continue
-            number = next((each for each in first if low <= each <= high), (low + high) // 2)
-            result = self._run((candidate := make(number)).edits)
-            if result.started:
-                best, spans = (number, replace(candidate, evicts=result.evicted)), [(low, number - 1)]
-                continue
-            if result.contested and number * result.line > max(most, beyond):
-                self.outnumbered = True
-            else:
-                spans.append((number + 1, beyond if result.contested and number == most else high))
-            if result.contested and patience:
-                patience -= 1
-                spans.append((low, number - 1))
-        if best is None and most:
+    def least(self, most: int, make: Callable[[int], Remedy], *, guess: int = 0) -> tuple[int, Remedy] | None:
+        """The smallest number from 1 to `most` for which the change `make(number)` helps, or None."""
+        proved = cache(lambda number: self._proved(make(number)))
+        number = least_enough(most, lambda number: proved(number) is not None, guess)
+        if number is not None and (best := proved(number)) is not None:
+            return number, best
+        if most:
             self.not_helpful.append(make(most))
-        return best
+        return None
 
     def fewest(
         self,
@@ -115,32 +113,19 @@ class Prover:
         make: Callable[[Sequence[T]], Remedy],
         *,
         guess: int = 0,
-        size: Callable[[Sequence[T]], int] = len,
+        surely_needed: SurelyNeeded[T] = lambda items: (),
     ) -> Remedy | None:
-        """A change that helps with few of `items`, of which the first `guess` are likely to be enough.
-
-        It uses the shortest prefix that helps, without the items that are not needed. Of few items whose room
-        is contested, it uses the subset with the least `size`.
-        """
-        contested = self._contested
-        count, best = self.least(len(items), lambda count: make(items[:count]), guess=guess) or (0, None)
-        kept = list(items[:count])
-        for item in kept[:-1]:
-            fewer = [each for each in kept if each is not item]
-            if (proved := self._proved(make(fewer))) is not None:
-                kept, best = fewer, proved
-        if self._contested > contested and len(items) <= _FEW_ITEMS:
-            subsets = (each for length in range(len(items)) for each in combinations(items, length + 1))
-            for subset in sorted((each for each in subsets if not kept or size(each) < size(kept)), key=size):
-                if (proved := self._proved(make(subset))) is not None:
-                    return proved
-        return best
+        """The change that helps with the `fewest_enough` of `items`, or None."""
+        proved = cache(lambda chosen: self._proved(make(chosen)))
+        if kept := fewest_enough(items, lambda chosen: proved(chosen) is not None, guess, surely_needed):
+            return proved(kept)
+        if items:
+            self.not_helpful.append(make(items))
+        return None
 
     def _proved(self, candidate: Remedy) -> Remedy | None:
         result = self._run(candidate.edits)
         return replace(candidate, evicts=result.evicted) if result.started else None
 
     def _run(self, edits: Sequence[Edit]) -> TrialResult:
-        result = self._fork((*self._before, *edits, *self._after))
-        self._contested += result.contested
-        return result
+        return self._fork((*self._before, *edits, *self._after))

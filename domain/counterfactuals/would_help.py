@@ -1,6 +1,6 @@
 """Searches changes that would help, cheapest first. Each result with edits was tested on a fork."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import combinations
 from typing import NamedTuple
 
@@ -10,7 +10,7 @@ from ganger.domain.counterfactuals.changes import together
 from ganger.domain.counterfactuals.claims.device_taints import untaint_devices
 from ganger.domain.counterfactuals.claims.looser_claims import fewer_devices, loosen_claims
 from ganger.domain.counterfactuals.cordons import repair_nodes, tolerate, uncordon
-from ganger.domain.counterfactuals.deletions import remove_others
+from ganger.domain.counterfactuals.deletions import end_others, remove_others
 from ganger.domain.counterfactuals.gates import fill_up, releases
 from ganger.domain.counterfactuals.higher_priority import raise_priority
 from ganger.domain.counterfactuals.homogeneity import agree
@@ -21,7 +21,7 @@ from ganger.domain.counterfactuals.more_nodes import add_nodes
 from ganger.domain.counterfactuals.nearly_suitable_nodes import clear_nodes
 from ganger.domain.counterfactuals.node_labels import label_nodes
 from ganger.domain.counterfactuals.recreation_order import reorder
-from ganger.domain.counterfactuals.search_budget import CutOff
+from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.selectors import correct_selector
 from ganger.domain.counterfactuals.smaller_requests import lower_requests
@@ -33,8 +33,6 @@ from ganger.domain.state.state import State
 
 MOST = 6
 """The most changes that a search returns."""
-
-_DELETE = "delete"
 
 Finder = Callable[[SearchContext, Prover], Iterator[Remedy]]
 
@@ -55,6 +53,7 @@ _RECREATING: tuple[Finder, ...] = (
 """Changes for which the object is created again."""
 
 _NAMES: dict[Finder, str] = {
+    end_others: "jobs to wait for",
     add_nodes: "more nodes",
     lower_minimum: "fewer Pods",
     remove_others: "deleting other jobs",
@@ -63,6 +62,22 @@ _NAMES: dict[Finder, str] = {
     raise_priority: "a higher priority",
 }
 """The changes that an answer names if the search has ended before them. They can apply to any job."""
+
+SINGLE_CHANGES: tuple[Finder, ...] = (correct_selector, *_SMALL, clear_nodes, *_LARGE, *_RECREATING)
+
+REPAIRS: tuple[Finder, ...] = (
+    correct_selector,
+    *_SMALL,
+    lower_minimum,
+    lower_requests,
+    fewer_devices,
+    loosen,
+    loosen_claims,
+)
+"""Changes that can turn a job that never fits into a job that only waits."""
+
+_OF_ROOM: tuple[Finder, ...] = (add_nodes, remove_others, raise_priority)
+"""Changes that give the job more room. Two of them are no better than more of one."""
 
 _ENOUGH = 4
 """With so many other changes, none is searched that recreates the object."""
@@ -85,15 +100,17 @@ class HelpfulChanges(NamedTuple):
         return bool(self.not_tried)
 
 
-def what_helps(context: SearchContext, fork: TrialFork, *, only_nodes: bool = False) -> HelpfulChanges:
-    """Changes that would start the entity that waits; none if it will start anyway.
+def what_helps(
+    context: SearchContext, fork: TrialFork, budget: SearchBudget, only: Sequence[Finder] = ()
+) -> HelpfulChanges:
+    """Changes that would start the entity that waits, if no other job waited; none if it will start anyway.
 
-    `fork` tests edits, and is first called without any.
+    `fork` tests edits, and is first called without any. With `only`, no other finder is asked.
     """
     found: list[Remedy] = []
-    left = dict(_NAMES)
+    left = {find: name for find, name in _NAMES.items() if find in (only or SINGLE_CHANGES)}
     try:
-        for proved in _search(context, fork, left, only_nodes=only_nodes):
+        for proved in _search(context, fork, budget, left, only):
             found.append(proved)
             if len(found) == MOST:
                 break
@@ -111,41 +128,36 @@ def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
 
 
 def _search(
-    context: SearchContext, fork: TrialFork, left: dict[Finder, str], *, only_nodes: bool
+    context: SearchContext,
+    fork: TrialFork,
+    budget: SearchBudget,
+    left: dict[Finder, str],
+    only: Sequence[Finder],
 ) -> Iterator[Remedy]:
-    if not context.waiting or fork(()).started:
-        return
-    if only_nodes:
-        yield from add_nodes(context, Prover(fork))
-    elif context.entity.gate is None:
-        yield from _changes(context, fork, left)
-    else:
-        yield from _releases(context, fork)
-
-
-def _changes(context: SearchContext, fork: TrialFork, left: dict[Finder, str]) -> Iterator[Remedy]:
-    """Changes that start a refused entity. Each finder that has finished is removed from `left`.
+    """Changes that start the entity. Each finder that has finished is removed from `left`.
 
     If no small change is enough, several small ones together come before the large ones. If nothing is
-    enough, pairs are tried. Behind a long line the budget may end early, so new nodes are counted first.
+    enough, pairs are tried.
     """
+    if not context.waiting or fork(()).started:
+        return
+    if context.entity.gate is not None:
+        yield from () if only else _releases(context, fork)
+        return
     not_helpful: list[tuple[Finder, Remedy]] = []
     kinds: set[str] = set()
-    first = (add_nodes,) if context.rivals.is_long and context.rivalry.can_count else ()
-    for find in dict.fromkeys((*first, correct_selector, *_SMALL, clear_nodes, *_LARGE, *_RECREATING)):
+    for find in only or SINGLE_CHANGES:
         if find is _RECREATING[0] and len(kinds) >= _ENOUGH:
             return
-        if (find is clear_nodes and kinds - {"addNodes"}) or (find is remove_others and _DELETE in kinds):
-            left.pop(find, None)
-            continue  # a smaller change of this kind was found
         prover = Prover(fork)
-        for proved in find(context, prover):
-            kinds.add(proved.kind)
-            yield proved
+        with budget.searching(_NAMES.get(find, "a small change")):
+            for proved in () if kinds and find is clear_nodes else find(context, prover):
+                kinds.add(proved.kind)
+                yield proved
         left.pop(find, None)
         if find is not clear_nodes:
             not_helpful += [(find, candidate) for candidate in prover.not_helpful]
-    if not kinds:
+    if not (kinds or only):
         yield from _pairs(context, fork, not_helpful)
 
 
@@ -159,7 +171,9 @@ def _pairs(
     """
     told: set[tuple[Finder, Finder]] = set()
     for (first, one), (second, other) in combinations(not_helpful, 2):
-        if (first, second) in told or Prover(fork, before=one.edits).prove(other) is None:
+        if (first, second) in told or (first in _OF_ROOM and second in _OF_ROOM):
+            continue
+        if Prover(fork, before=one.edits).prove(other) is None:
             continue
         for later in second(context, Prover(fork, before=one.edits)):
             for earlier in first(context, Prover(fork, after=later.edits)):

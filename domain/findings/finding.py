@@ -93,15 +93,27 @@ class Loss(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 WAIT_FOR_RETRY: Final = "waitForRetry"
 """The only kind of remedy that is tested without edits: on a copy, a queue decides anew."""
 
+WAIT_FOR_JOBS: Final = "waitForJobs"
+
+QUOTA_CODES: Final = ("queue.quotaExceeded", "queue.overLimit", "creation.quotaExceeded")
+BEHIND_CODES: Final = ("queue.behindAnother", "queue.borrowingBlocked")
+"""The causes that a job would not have if no other job waited."""
+
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """A change that may start the job: an instruction in the imperative, and the `edits` that make it.
 
-    A check proposes it. `proved`, `remains` and `evicts` are the result of its test on a copy of the cluster;
-    without `edits` it cannot be tested. `before` and `after` are the value that changes. `commands` are for a
-    shell, and are never run. `loses` are the other jobs that it stops, `gains` those that wait and could use
-    the room that it makes. With `stops_no_work`, it only removes Pods that do no work: a deadlock, a
-    leftover, or a Pod of the job that differs from its template.
+    A check proposes it. `proved`, `remains` and `evicts` are the result of its test on a copy of the cluster,
+    for this job alone; without `edits` it cannot be tested. With `then_waits`, all that `remains` passes when
+    running jobs end. `rivals` are the waiting jobs that can take the room first, and `caveat` says so.
+
+    `before` and `after` are the value that changes, and `for_job` is a number of new nodes. By `free_by`, in
+    microseconds, the jobs to wait for must have ended. `commands` are for a shell, and are never run. `loses`
+    are the other jobs that it stops, `gains` the waiting jobs that start, too.
+
+    With `stops_no_work`, it only removes Pods that do no work: a deadlock, a leftover, or a Pod of the job
+    that differs from its template. It `is_exact_repair` if it changes just the value that decides. With
+    `is_detail`, the default answer leaves it out.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
@@ -122,6 +134,18 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     parts: "tuple[Remedy, ...]" = ()
     pods: tuple[str, ...] = ()
     stops_no_work: bool = False
+    stops_overtaking: bool = False
+    is_exact_repair: bool = False
+    then_waits: bool = False
+    rivals: tuple[str, ...] = ()
+    caveat: Phrase = ()
+    for_job: int | None = None
+    free_by: int | None = None
+    is_detail: bool = False
+
+    @property
+    def is_not_enough(self) -> bool:
+        return bool(self.remains) and not self.then_waits
 
 
 class Coded:
@@ -206,6 +230,17 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     def needs_change(self) -> bool:
         """Whether the job does not pass it, now or later, unless something changes."""
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
+
+    @property
+    def is_shortage(self) -> bool:
+        """Whether the job lacks something that other jobs have, so that their end may be enough."""
+        return self.needs_change and bool(self.is_used_by_others) and self.agrees is not False
+
+    @property
+    def is_about_room(self) -> bool:
+        """Whether it is about the nodes or the quota for the job, and not about a rule for each Pod."""
+        is_of_nodes = self.stage is Stage.SCHEDULING and self.code != "scheduling.minimum"
+        return is_of_nodes or self.code in (*QUOTA_CODES, *BEHIND_CODES, "queue.topology")
 
 
 def _goes_on(clause: Phrase) -> bool:

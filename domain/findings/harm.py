@@ -1,12 +1,20 @@
-"""The order of remedies: those that keep the job as it is, then those that change it, then those that stop
-Pods. In each of the three, tested ones come first, and then the least harmful."""
+"""The order of remedies, and which of them the default answer shows. No other module decides that.
+
+First comes what a colleague would say first: remove a deadlock or a leftover, correct a misspelt value, stop
+later jobs from overtaking, wait, change the one value that decides, or make a job smaller that is too large.
+The other remedies follow by their harm: those that keep the job as it is, those that change it, those that
+lift a policy, and those that stop Pods. In each of these classes, tested remedies come first.
+"""
 
 import enum
+from collections.abc import Sequence
 from math import fsum
 from typing import Final
 
-from ganger.domain.findings.edits import RecreateObjects
-from ganger.domain.findings.finding import Remedy
+from msgspec.structs import replace
+
+from ganger.domain.findings.edits import PutObject, RecreateObjects
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 
 
 class Harm(enum.IntEnum):
@@ -17,12 +25,14 @@ class Harm(enum.IntEnum):
     NOTHING = enum.auto()
     MORE_NODES = enum.auto()
     OTHER_PLACE = enum.auto()
-    """The job gets another queue or priority. This and the next four change the job, or a policy."""
+    """The job gets another queue or priority."""
     FEWER_PODS = enum.auto()
     RECREATES = enum.auto()
+    OTHER_NODES = enum.auto()
+    """The cluster gets nodes of a kind that it does not have."""
+    OTHER_REQUESTS = enum.auto()
     LIFTS_POLICY = enum.auto()
     """A rule that protects a namespace or the cluster goes, for all later jobs too."""
-    OTHER_REQUESTS = enum.auto()
 
 
 USE_POLICY: Final = "usePolicyGpu"
@@ -41,6 +51,10 @@ _KINDS: Final = {
 _HARM_OF: Final = {kind: harm for harm, kinds in _KINDS.items() for kind in kinds.split()}
 """Other kinds cost nothing by themselves."""
 
+_DELETING: Final = frozenset(("delete", "deleteMembers"))
+SMALLER: Final = frozenset(("lowerMinimum", "lowerRequest"))
+"""The kinds of remedy that make a job smaller."""
+
 
 def harm_of(remedy: Remedy) -> Harm:
     """The worst that `remedy` does besides stopping Pods. The kinds of a combined one are joined by `+`."""
@@ -48,18 +62,63 @@ def harm_of(remedy: Remedy) -> Harm:
     harm = max((_HARM_OF.get(kind, Harm.NOTHING) for kind in kinds), default=Harm.NOTHING)
     if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
         return max(harm, Harm.RECREATES)
-    return harm
+    is_new_kind = remedy.kind == "addNodes" and any(isinstance(each, PutObject) for each in remedy.edits[:1])
+    return Harm.OTHER_NODES if is_new_kind else harm
 
 
-def least_harm_first(remedy: Remedy) -> tuple[int, ...]:
-    """The sort key of remedies. One that is not enough is last. Equal ones keep their order."""
-    harm, kinds = harm_of(remedy), remedy.kind.split("+")
-    stops = bool(remedy.evicts or remedy.loses or {"delete", "deleteMembers"}.intersection(kinds))
+def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = frozenset()) -> list[Remedy]:
+    """Return the remedies of all `findings` in their order, with `is_detail` set. The sort is stable.
+
+    `fitting` are those of the kinds SMALLER that repair the job, since it exceeds the largest node, the
+    cluster or its whole quota. The other kinds only fit it into what happens to be free.
+    """
+    remedies = []
+    for finding in findings:
+        needless = SMALLER - fitting if finding.is_about_room else frozenset()
+        for each in finding.remedies:
+            is_detail = each.is_not_enough or _is_futile_stop(each) or _has_kind(each, needless)
+            remedies.append(replace(each, is_detail=is_detail))
+    remedies.sort(key=lambda each: _rank(each, fitting))
+    if not all(each.is_detail for each in remedies):
+        return remedies
+    # With nothing better, the answer shows what is not enough, or else a smaller job.
+    shown = [each for each in remedies if not _is_futile_stop(each)]
+    return [*(replace(each, is_detail=False) for each in shown), *filter(_is_futile_stop, remedies)]
+
+
+def _has_kind(remedy: Remedy, kinds: frozenset[str]) -> bool:
+    return not kinds.isdisjoint(remedy.kind.split("+"))
+
+
+def _is_futile_stop(remedy: Remedy) -> bool:
+    """Return True if `remedy` stops work, and another job can then take the room."""
+    return bool(remedy.rivals) and _stops_work(remedy) and remedy.kind != WAIT_FOR_JOBS
+
+
+def _stops_work(remedy: Remedy) -> bool:
+    return bool(remedy.evicts or remedy.loses or _has_kind(remedy, _DELETING)) and not remedy.stops_no_work
+
+
+def _rank(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]:
+    harm, stops = harm_of(remedy), _stops_work(remedy)
+    leads = (
+        remedy.stops_no_work,
+        harm is Harm.AS_MEANT and not stops,
+        remedy.stops_overtaking,
+        remedy.kind == WAIT_FOR_JOBS,
+        remedy.is_exact_repair,
+        _has_kind(remedy, fitting) and not stops,
+        True,
+    )
     return (
-        bool(remedy.remains),
+        remedy.is_detail,
+        remedy.is_not_enough,
+        leads.index(True),
         stops,
-        stops or harm >= Harm.OTHER_PLACE or remedy.kind == USE_POLICY,
-        not remedy.proved,
+        stops and _has_kind(remedy, _DELETING),
+        harm is Harm.LIFTS_POLICY,
+        harm >= Harm.OTHER_PLACE or remedy.kind == USE_POLICY,
+        not (remedy.proved or remedy.then_waits),
         round(1000 * fsum(each.cards for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),
         sum(each.run_seconds for each in remedy.loses),

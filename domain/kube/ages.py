@@ -43,3 +43,8 @@ def _rest(seconds: int, smaller: tuple[int, str] | None) -> str:
     if smaller is None or seconds < smaller[0]:
         return ""
     return f"{seconds // smaller[0]}{smaller[1]}"
+
+
+def for_so_long(since: int, now: int) -> str:
+    """Return `, for 3h46m` for two times in microseconds; empty below a minute, or if `since` is 0."""
+    return f", for {duration(now - since)}" if since and now - since >= 60 * SECOND else ""

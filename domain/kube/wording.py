@@ -40,6 +40,12 @@ def so_many(count: int, what: str) -> str:
     return f"{count} {number_of(count, what, plural(what))}"
 
 
+def ordinal(number: int) -> str:
+    """Return `2nd` for 2."""
+    suffix = {1: "st", 2: "nd", 3: "rd"}.get(0 if number % 100 in (11, 12, 13) else number % 10, "th")
+    return f"{number}{suffix}"
+
+
 def gpu_figure(cards: float) -> str:
     """`8`, `0.14`. A very small part has more decimals, so that it is not 0."""
     return f"{cards:.{6 if 0 < cards < 0.005 else 2}f}".rstrip("0").rstrip(".")

@@ -69,6 +69,11 @@ class QueuedGang(NamedTuple):
     delayed_until: int = 0
     is_uncounted: bool = False
 
+    @property
+    def is_waiting(self) -> bool:
+        """Whether it still needs quota. Volcano creates no Pods for a PodGroup that is Pending."""
+        return bool(self.step) or self.phase == "Pending"
+
 
 Holders: TypeAlias = tuple[tuple[QueuedGang, int], ...]
 
@@ -188,15 +193,6 @@ class GangQueues:
             for name in sorted(self.queues)
             if (own := self.own(name))
         }
-
-
-def with_requests_of(gang: QueuedGang, others: Sequence[QueuedGang]) -> QueuedGang:
-    """`gang`, which also asks for what `others` wait for of the same resources."""
-    step = summed((gang.step, *(each.pending or each.minimum for each in others)))
-    minimum = summed(each.minimum for each in (gang, *others))
-    return gang._replace(
-        step={name: step[name] for name in gang.step}, minimum={name: minimum[name] for name in gang.minimum}
-    )
 
 
 def summed(amounts: Iterable[ByResource]) -> dict[str, int]:

@@ -58,31 +58,6 @@ def cluster_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
         yield from tree.overruns(tree.queues[gang.queue], CLUSTER, limits, gang.minimum, _reserved)
 
 
-def waiting_ahead(tree: GangQueues, gang: QueuedGang, queue: str) -> list[QueuedGang]:
-    """The gangs that get free quota of `queue` before `gang`, but for those larger than the cluster."""
-    cluster = tree.cluster
-    return [
-        each
-        for each in tree.ahead_of(gang, queue)
-        if (each.phase == PENDING or (gang.phase != PENDING and each.step))
-        and (cluster is None or all(amount <= cluster.get(name, 0) for name, amount in each.minimum.items()))
-    ]
-
-
-def enqueued_first(tree: GangQueues, gang: QueuedGang) -> list[QueuedGang]:
-    """The gangs of its own queue that enqueue lets in before `gang`. It passes over those that do not fit."""
-    used = summed(map(_reserved, tree.below(gang.queue)))
-    limits = (*(tree.cluster or {}).items(), *ceiling(tree, tree.queues[gang.queue]).items())
-    ahead = waiting_ahead(tree, gang, gang.queue) if gang.phase == PENDING else []
-    enqueued = []
-    for each in sorted(ahead, key=lambda each: -each.priority):
-        total = summed((used, each.minimum))
-        if all(total[name] <= most for name, most in limits if each.minimum.get(name)):
-            used = total
-            enqueued.append(each)
-    return enqueued
-
-
 def once_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, QueuedGang]:
     """`tree` and `gang` when the gang is in its queue, and its Pods exist."""
     if gang.phase != PENDING:

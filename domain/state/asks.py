@@ -28,7 +28,7 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
     needed, key = 1, None
     if not entity.is_pod:
         tree = state.tree_of(entity)
-        needed = 1 if tree.group.followers else max(_lacking(state, tree), 1)
+        needed = 1 if tree.group.followers else max(fewest_lacking(state, tree), 1)
         key = None if state.has_bound(tree.group) else tree.group.topology_key
     counts = Counter(pod.spec.shape for pod in pods)
     unscored = tuple((_unscored(shape), count) for shape, count in counts.items())
@@ -37,11 +37,11 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
     )
 
 
-def _lacking(state: State, tree: Tree) -> int:
+def fewest_lacking(state: State, tree: Tree) -> int:
     """The fewest Pods with which `tree` would get its minimum."""
     if tree.group.kind == POD_GROUP:
         return max(tree.group.min_count - len(state.members_of(tree.group.key).bound), 0)
-    return sum(sorted(_lacking(state, child) for child in tree.children)[: tree.group.min_count])
+    return sum(sorted(fewest_lacking(state, child) for child in tree.children)[: tree.group.min_count])
 
 
 def _chosen_keys(state: State, entity: Entity) -> tuple[str, ...]:

@@ -349,13 +349,6 @@ class Queue:
             by_size.setdefault(pods, {})[name] = None
             self._wake_condition_of[name] = wake_condition, pods
 
-    def set_aside(self, name: str) -> None:
-        """Take an entity that is due out of the indexes, so that it is not tried until the next `put`."""
-        self._new_version(name)
-        self._untried.pop(name, None)
-        for lines in (self.refused, self.classes, self.without_demand):
-            lines.discard(name)
-
     def _new_version(self, name: str) -> int:
         self.newest_version += 1
         self._versions.pop(name, None)

@@ -180,6 +180,9 @@ class JobReader(ABC):
     replaces_succeeded: ClassVar[bool] = False
     """Whether its controller makes a new Pod for one that has succeeded."""
 
+    ends: ClassVar[bool | None] = None
+    """Whether such a job ends by itself, whatever the restartPolicy of its Pods says. None: its Pods tell."""
+
     can_be_queued: ClassVar[bool] = True
     """Whether its suspension stops all of it, so that Kueue can hold it that way."""
 

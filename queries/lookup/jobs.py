@@ -9,12 +9,13 @@ from ganger.live.jobs.viewing import root_of
 from ganger.worker.cluster import Cluster
 
 
-def job_of(cluster: Cluster, state: State, record: Pod | Group) -> Ref:
+def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers | None = None) -> Ref:
     """The highest owner of `record`; without one, the root of its groups, or else the Pod itself.
 
-    A group without an owner belongs to the job that has made all of its Pods.
+    A group without an owner belongs to the job that has made all of its Pods. A copy of the cluster needs
+    its own `makers`.
     """
-    ownership = ownership_in(state, Makers.of(cluster), record.namespace)
+    ownership = ownership_in(state, makers or Makers.of(cluster), record.namespace)
     if (node := ownership.node_of.get(record.subject)) is not None:
         return node.line[-1].ref
     root = root_of(state, record)

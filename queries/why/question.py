@@ -21,13 +21,13 @@ from ganger.queries.waiting.wait import wait_of
 from ganger.queries.why.answer.concluding import conclusions_of
 from ganger.queries.why.answer.conclusions import Conclusions, Status, explanation_of
 from ganger.queries.why.answer.explanation import AppliedRules, Explanation
+from ganger.queries.why.answer.outlook import with_outlook
 from ganger.queries.why.answer.status import first_of
-from ganger.queries.why.answer.turn import with_turn
 from ganger.queries.why.answer.waiting_advice import with_waiting_advice
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.next_steps.adding import with_next_steps
-from ganger.queries.why.remedies.proving import HelpKeeper, with_remedies
+from ganger.queries.why.remedies.proving import HelpKeeper, Remedied, with_remedies
 from ganger.queries.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
@@ -135,13 +135,18 @@ def _shown(
     return explanation_of(concluded, audience, not_watched=gaps, rules=rules)
 
 
-def _checked(case: Case, budget: _Budget = None) -> Conclusions:
-    case = case.for_its_scheduler()
+def advised(case: Case, budget: _Budget) -> Remedied:
+    """Return the findings of `case` with their outlook, remedies and next steps."""
     found = with_remedies(case, findings_of(case), budget)
-    findings = with_waiting_advice(case, found.findings)
+    findings = with_waiting_advice(case, with_outlook(case, found.findings, found.waiting))
     if budget is not None and not found.plugin_error:
         findings = with_next_steps(case, findings)
-    return conclusions_of(case, found._replace(findings=with_turn(case, findings)))
+    return found._replace(findings=findings)
+
+
+def _checked(case: Case, budget: _Budget = None) -> Conclusions:
+    case = case.for_its_scheduler()
+    return conclusions_of(case, advised(case, budget))
 
 
 def _about_job(case: Case, budget: _Budget) -> Conclusions:

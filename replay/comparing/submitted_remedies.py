@@ -13,17 +13,16 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref
+from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.state.state import State
 from ganger.live.jobs.view import JobView
 from ganger.queries.why.answer.shown_remedies import helpful_changes
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_size import further_step
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.next_steps.adding import with_next_steps
-from ganger.queries.why.remedies.proving import with_remedies
+from ganger.queries.why.question import advised
 from ganger.replay.comparing.submitted_jobs import SubmittedJob
 
 _CHANGING: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
@@ -39,20 +38,28 @@ def with_help(
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
     case = case.for_its_scheduler()
-    found = with_remedies(case, findings_of(case), SearchBudget(None, late))
-    if not found.plugin_error:
-        found = found._replace(findings=with_next_steps(case, found.findings))
+    found = advised(case, SearchBudget(None, late))
     remedies, made = found.remedies, {ref for ref, change in applied.items() if change == "created"}
     if Ref.of(job.subject) in made:
         made.update(_made_for(case.job, before))
         remedies = [_before_submission(case, each, made) for each in remedies]
-        remedies.sort(key=lambda each: each.kind != "changeTemplate")  # now that harms no job
+        remedies.sort(
+            key=lambda each: (each.is_detail, each.kind != "changeTemplate")
+        )  # now that harms no job
     shown = filter(None, (_in_manifests(each, {*applied, *made}) for each in remedies))
     return replace(
         job,
+        findings=_with_outlook(job, found.findings[0]) if found.findings else job.findings,
         would_help=helpful_changes(shown, Audience(job.namespace)),
         would_help_cut_off=bool(found.not_tried),
     )
+
+
+def _with_outlook(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
+    """Return the findings of `job`, with the words of `why` for the `main` one."""
+    if not job.findings or job.findings[0].code != main.code:
+        return job.findings
+    return (shown_finding(main, Audience(job.namespace)), *job.findings[1:])
 
 
 def _made_for(job: JobView, before: State) -> Iterator[Ref]:

@@ -76,7 +76,7 @@ def test_why(book: MemoryCluster, ganger: Ganger, words: list[str], code: int, v
     result = ganger("why", *words)
 
     assert (result.code, result.err) == (code, "")
-    assert result.out.splitlines()[0].partition(": ")[0] == verdict
+    assert result.out.splitlines()[0].partition(": ")[0].removesuffix(", and cannot start") == verdict
 
 
 def test_why_as_json(book: MemoryCluster, ganger: Ganger) -> None:
@@ -85,7 +85,9 @@ def test_why_as_json(book: MemoryCluster, ganger: Ganger) -> None:
 
     assert brief["object"] == {"kind": "PodGroup", "namespace": "default", "name": "big", "uid": "uid-6"}
     assert brief["at"] == {"position": int(book.position), "time": "2026-01-01T00:01:00.000000Z"}
+    (short,), (long,) = brief.pop("findings"), whole.pop("findings")
     assert whole | brief == whole
+    assert (short["summary"], short["clauses"]) == (long["summary"], long["clauses"][:1])  # without the users
     assert whole["quorum"]["minCount"] == 2
 
 
@@ -95,8 +97,8 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
     none = json.loads(ganger(*words, "0").out)
 
     kinds = [change["kind"] for change in found["wouldHelp"]]
-    assert kinds == ["addNodes", "lowerMinimum", "lowerRequest", "delete", "raisePriority"]
-    assert found["wouldHelp"][1] == {
+    assert kinds == ["addNodes", "raisePriority", "delete", "lowerMinimum", "lowerRequest"]
+    assert found["wouldHelp"][3] == {
         "change": "lower minCount to 1",
         "proved": True,
         "kind": "lowerMinimum",
@@ -114,6 +116,10 @@ def test_how_long_to_look_for_what_would_help(book: MemoryCluster, ganger: Gange
         "loses": [],
         "gains": [],
         "others": "",
+        "rivals": [],
+        "caveat": "",
+        "thenWaits": False,
+        "level": 2,
     }
     assert (found["wouldHelpCutOff"], none["wouldHelpCutOff"], none["wouldHelp"]) == (False, False, [])
 

@@ -22,8 +22,8 @@ def test_why_without_a_name_lists_what_has_not_started(ganger, book):
     assert {each["job"]["name"] for each in _items(listed)} == {"big", "few", "held"}
     for item in _items(listed):
         asked = f"{item['job']['kind']}/{item['job']['name']}"
-        alone = json.loads(ganger("why", asked, "-o", "json", "--deadline", "0").out)
-        assert [item[each] for each in ("findings", "object")] == [alone["findings"], alone["object"]]
+        alone = json.loads(ganger("why", asked, "-o", "json", "--level", "0").out)
+        assert all(item[each] == alone[each] for each in ("findings", "object", "outlook"))
     assert ganger("why", "-A").out.startswith("3 jobs have not started\n")
     assert ganger.out("why", "-n", "team-a").startswith("No job in namespace team-a waits to start.")
     assert ganger.out("why", "-A", "--at", "2") == "No job waits to start.\n"
@@ -49,8 +49,8 @@ def test_the_list_is_a_table_with_whole_names(ganger, folder):
     (folder / "cluster.json").write_text(saved.replace(f'"{name}"', f'"{name}{"-long" * 11}"'))
     head, row = ganger("why", "-A", "-f", "cluster.json").out.splitlines()[2:]
     item = _items(ganger("why", "-A", "-f", "cluster.json", "-o", "json"))[0]
-    assert head.split() == ["JOB", "AGE", "GPUS", "STAGE", "CAUSE"]
-    assert re.match(rf"job/\S+ +\d+[smhd]\w* +{item['gpus']} +scheduling +\w", row)
+    assert head.split() == ["JOB", "AGE", "GPUS", "OUTLOOK", "STAGE", "CAUSE"]
+    assert re.match(rf"job/\S+ +\d+[smhd]\w* +{item['gpus']} +stuck +scheduling +\w", row)
     assert item["gpus"] > 0
     assert row.split()[0].endswith("-long" * 11)
 

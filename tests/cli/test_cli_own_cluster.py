@@ -69,9 +69,7 @@ def test_names_as_kubectl_prints_them(ganger: Ganger, name: str, file: str) -> N
 
 def test_a_job_as_kubectl_prints_it(ganger: Ganger) -> None:
     told = ganger("why", "job.batch/train", "--level", "0", "-f", str(EXAMPLES / "kueue.json"))
-    assert (
-        told.out == "Job default/train has not started: its queue lacks quota, even if all other jobs end\n"
-    )
+    assert told.out == "Job default/train cannot start: its queue lacks quota, even if all other jobs end\n"
 
 
 def test_standard_input(ganger: Ganger, folder: Path) -> None:

@@ -119,7 +119,7 @@ def test_a_remedy_changes_the_manifest(ask, manifest, change):
 
 def test_a_new_pod_is_not_created_again(ask):
     (told,) = json.loads(ask([pod("p", gpu=9)], "-o", "json").out)["submitted"]
-    assert told["wouldHelp"][-1]["change"].endswith("from 9 to 8 in Pod p")
+    assert told["wouldHelp"][0]["change"].endswith("from 9 to 8 in Pod p")
 
 
 def test_a_job_that_exists_has_a_warning(ask):

@@ -1,4 +1,4 @@
-"""A Trial, with its shared Pods and spared attempts, comes to what a plain run on a full copy comes to."""
+"""A Trial, with its shared Pods, comes to what a plain run on a full copy comes to."""
 
 from itertools import count
 from unittest.mock import patch
@@ -16,7 +16,6 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
 from ganger.queries.why.trial.deadlines import interrupted_by
-from ganger.queries.why.trial.hopeless import HopelessEntities
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
 from support.objects.build import group, node, pod
@@ -83,10 +82,7 @@ def test_a_trial_ends_as_a_plain_run_does(store, data):
     before = encode_state(live.cluster.state)
     cheap = outcome(live, edits)
     assert encode_state(live.cluster.state) == before
-    with (
-        patch.object(State, "fork", State.copy),
-        patch.object(HopelessEntities, "_unmet_demand", return_value=None),
-    ):
+    with patch.object(State, "fork", State.copy):
         assert outcome(live, edits) == cheap
 
 
@@ -104,7 +100,7 @@ def test_a_fork_and_its_origin_go_on_without_each_other(store, data, share_pods)
         assert encode_state(fold(state, events[half:])) == encode_state(live.cluster.state)
 
 
-def test_gangs_without_room_cost_no_decision(store):
+def test_other_waiting_gangs_cost_no_decision(store):
     live = Live(store, "queued").apply(a_node(0))
     for name, size in [*((f"g{number}", 2) for number in range(20)), ("wanted", 1)]:
         live.apply(group(name, size), *(pod(f"{name}-{at}", gpu=4, group=name) for at in range(size)))

@@ -6,7 +6,6 @@ from itertools import count
 from types import SimpleNamespace
 
 import pytest
-from msgspec.structs import replace
 
 from benchmarks.kueue_sweep import write_sweep
 from ganger.domain.findings.phrase import Ref
@@ -18,6 +17,7 @@ from ganger.queries.overview import unstarted_jobs
 from ganger.queries.why.checks.scheduling.no_room import NoRoom
 from ganger.queries.why.question import why_job
 from support.objects.build import group, node, pod
+from support.questions.asking import codes
 from support.running.observed import added, observed, refused
 
 NO_GPU = "0/2 nodes are available: 2 Insufficient nvidia.com/gpu."
@@ -42,18 +42,9 @@ def test_each_job_has_the_findings_of_why(cluster):
     for each in jobs:
         ref, now = Ref(each.job.kind, each.job.namespace, each.job.name), cluster.state.at
         assert each.findings == why_job(cluster, ref, now=now, level=0).findings
-        assert each.findings == tuple(map(without_line, why_job(cluster, ref, now=now).findings))
-
-
-def without_line(finding):
-    """Only the answer about a single job tells of the other jobs that wait, and of the users."""
-    line = [
-        each
-        for each in finding.clauses
-        if each.startswith(("8 other jobs wait", "nvidia.com/gpu is used by"))
-    ]
-    clauses = tuple(each for each in finding.clauses if each not in line)
-    return replace(finding, clauses=clauses, text=finding.text.replace("; ".join(["", *line]), ""))
+        single = why_job(cluster, ref, now=now)  # only that tells of the line, and of the users
+        assert (each.outlook, codes(each)) == (single.outlook, codes(single))
+        assert set(each.findings[0].clauses) <= set(single.findings[0].clauses)
 
 
 def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):

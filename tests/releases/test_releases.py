@@ -57,6 +57,16 @@ CORRECTED: dict[tuple[str, str], set[str]] = {
     ("73a9ef0b", _WHY_HELD.format("job-train-ca753").replace("28", "38")): {".notJudged", ".cause.clauses"},
     # Volcano has named no cause yet, so there is none to agree with.
     ("a118f3c", _WHY_HELD.format("train-79315bb2-7ddb-41e8-bfcd-605a395afd7d")): {".agrees", ".notJudged"},
+    # The gang waits behind Pods that never end. So waiting does not help, and a clause names these Pods.
+    **{
+        (release, f"--cluster default why podgroup train --level {level} --deadline 0 --at 15 -o json"): {
+            ".outlook",
+            ".findings[].clauses",
+            ".findings[].objects",
+        }
+        for release in ("73a9ef0b", "4db36eea", "85183abc", "360d9650")
+        for level in (0, 1, 3)
+    },
 }
 """By release and command line, the fields whose value was wrong. Give the reason for each."""
 

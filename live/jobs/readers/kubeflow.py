@@ -27,6 +27,7 @@ class _ReplicaSpecsReader(JobReader):
     keeps_its_size = True  # the Pods that exist keep the old size in WORLD_SIZE or TF_CONFIG
     retries_on_change = True
     routine_warning = re.compile(r"Set(?:ted)?PodTemplate|\w+ Error pod ")
+    ends = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

@@ -155,6 +155,7 @@ class RayClusterReader(JobReader):
     )
     controller = "kuberay-operator"
     replaces_succeeded = True
+    ends = False
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = sections_of(manifest)
@@ -215,6 +216,7 @@ class RayJobReader(JobReader):
     )
     controller = "kuberay-operator"
     keeps_its_size = True
+    ends = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """A RayJob that selects a cluster of others has no role."""

@@ -34,6 +34,7 @@ class VolcanoJobReader(JobReader):
     controller = "vc-controller-manager"
     makes_first = "PodGroup"
     routine_warning = re.compile("PodGroupPending ")
+    ends = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

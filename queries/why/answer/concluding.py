@@ -14,6 +14,7 @@ from ganger.domain.quota.answers import Admission
 from ganger.live.advising.not_judged import QUOTA
 from ganger.queries.waiting.wait import Wait, wait_of
 from ganger.queries.why.answer.conclusions import Comparison, Conclusions
+from ganger.queries.why.answer.outlook import wait_in
 from ganger.queries.why.answer.status import OF_GANG_QUEUES, first_of, status_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.group_names import titles_in_cluster
@@ -38,7 +39,11 @@ def conclusions_of(case: Case, found: Remedied) -> Conclusions:
     status, admission, wait = status_of(case, analysis, findings), _admission(case), Wait()
     if case.level and case.record is not None and not needs_no_room(case):
         has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
-        wait = wait_of(case.cluster, case.state, case.record, has_nodes=has_nodes)
+        wait = (
+            wait_of(case.cluster, case.state, case.record, has_nodes=True)
+            if has_nodes
+            else case.once(wait_in)
+        )
     told = with_told_cause(case, findings)
     return Conclusions(
         analysis=analysis,
@@ -48,6 +53,7 @@ def conclusions_of(case: Case, found: Remedied) -> Conclusions:
         remedies=found.remedies or (told[0].remedies if told[:1] != list(findings[:1]) else ()),
         not_tried=found.not_tried,
         plugin_error=found.plugin_error,
+        failures=found.failures,
         job=None if case.ref.kind in SCHEDULED_KINDS else counts_of(case),
         started=started,
         outlook=UNSET if started or not findings else outlook_of(case, findings),

@@ -80,6 +80,7 @@ class Conclusions:
     remedies: Sequence[Remedy] = ()
     not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
+    failures: tuple[str, ...] = ()
     job: JobCounts | None = None
     started: bool | None = None
     outlook: Outlook | UnsetType = UNSET
@@ -120,6 +121,7 @@ def explanation_of(
         would_help=helpful_changes(concluded.remedies, audience),
         would_help_cut_off=bool(concluded.not_tried),
         would_help_not_tried=concluded.not_tried or UNSET,
+        would_help_failures=concluded.failures or UNSET,
         plugin_error=concluded.plugin_error or found.plugin_error or UNSET,
         admission=_shown_admission(concluded.admission, audience),
         before=None if concluded.before is None else explanation_of(concluded.before, audience),

@@ -54,7 +54,7 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     change: str
     """What to do, as an instruction."""
     proved: bool
-    """Whether the change was tested on a copy of the cluster."""
+    """Whether the change has started the job on a copy of the cluster. `rivals` can still come first."""
     kind: str
     """The kind of change for programs, such as `delete`. A combined change joins its kinds by `+`."""
     subjects: tuple[str, ...]
@@ -73,9 +73,21 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     loses: tuple[Loss, ...] = ()
     """The other jobs that the change stops."""
     gains: tuple[str, ...] = ()
-    """The subjects of the other waiting jobs that the change may help."""
+    """The subjects of the other waiting jobs that started on the copy, too."""
     others: str = ""
     """The effects on other jobs in a few words, or empty."""
+    rivals: tuple[str, ...] = ()
+    """The subjects of at most 100 waiting jobs that can take the room or the quota first."""
+    caveat: str = ""
+    """Says that other jobs can take the room or the quota first. Empty if none can."""
+    then_waits: bool = False
+    """Whether the job, which cannot start now, only has to wait for running jobs after the change."""
+    for_job: int | UnsetType = UNSET
+    """How many new nodes the job itself needs. Left out if the change adds no node."""
+    free_by: str | UnsetType = UNSET
+    """When the jobs to wait for reach their time limits, in RFC 3339. Left out if that promises no room."""
+    level: int = 1
+    """The level of detail from which the text shows the change: 1 or 2."""
 
 
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
@@ -200,11 +212,13 @@ class Explanation(Brief, frozen=True, kw_only=True):
     missed: tuple[PodPlacement, ...] = ()
     """A placement that exists, but that the scheduler did not find. Otherwise empty."""
     would_help: tuple[HelpfulChange, ...] = ()
-    """The changes that would help the object to start, the least harmful first."""
+    """The changes that would help the object to start, the most sensible one first."""
     would_help_cut_off: bool = False
     """Whether the search for changes was cut short, so that there may be more."""
     would_help_not_tried: tuple[str, ...] | UnsetType = UNSET
     """The changes that the search left untried. Left out if it was not cut short."""
+    would_help_failures: tuple[str, ...] | UnsetType = UNSET
+    """A sentence for each search for changes that has failed. Left out if none has."""
     plugin_error: str | UnsetType = UNSET
     """Why a plugin of another package cannot be used, so that no change can be tested. Otherwise left out."""
     not_repeated: str | UnsetType = UNSET

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.explaining.figures import VerdictKind
-from ganger.domain.findings.finding import Effect, Stage, Topic
+from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
@@ -50,6 +50,8 @@ def headline_of(answer: Brief) -> Headline:
     if findings:
         main = findings[0]
         summary = "" if main.summary == f"it {state}" else main.summary
+        if answer.outlook is Outlook.STUCK and main.is_blocking and answer.verdict is not VerdictKind.DELETED:
+            state = "cannot start" if job else state if answer.placed else f"{state}, and cannot start"
         return Headline(name, state, summary, _clauses(answer, main), main.status)
     if is_in_doubt(answer):  # as from an older server
         return Headline(name, state, "", (_reason_without_findings(answer),), Effect.WAITS)
@@ -152,21 +154,36 @@ def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
     """The changes that would help, each once. One that is not enough has no commands."""
     first: dict[str, HelpfulChange] = {}
     for each in changes:
-        first.setdefault(each.change, replace(each, commands=()) if each.remains else each)
+        first.setdefault(
+            each.change, replace(each, commands=()) if each.remains and not each.then_waits else each
+        )
     return list(first.values())
 
 
 def result_of(change: HelpfulChange) -> str:
     """What the test of a change has shown, and what it means for other jobs."""
-    if change.remains:
+    if change.remains and not change.then_waits:
         return f"not enough: {change.remains}"
-    return "; ".join(filter(None, ("tested" if change.proved else "not tested", change.others)))
+    result = (
+        "then it waits for running jobs" if change.then_waits else "tested" if change.proved else "not tested"
+    )
+    return "; ".join(
+        filter(None, (f"{result} alone" if change.proved and change.caveat else result, change.others))
+    )
+
+
+def caveat_of(changes: Iterable[HelpfulChange]) -> str:
+    """Return the one note on the rivals of `changes`, which explains `tested alone`; empty without rivals."""
+    first = next((each for each in changes if each.caveat), None)
+    return "" if first is None else f"{'tested alone: ' if first.proved else ''}{first.caveat}"
 
 
 def why_no_help(answer: Explanation) -> str:
     """What stands in place of the changes that would help, if there are none."""
     if isinstance(answer.plugin_error, str):
         return f"not known: {answer.plugin_error}"
+    if answer.would_help:
+        return "nothing was found but to stop other jobs, whose room a waiting job can take first"
     if answer.would_help_cut_off:
         return "nothing was found within the limit of the search"
     if answer.findings and answer.findings[0].status is Effect.WAITS:

@@ -2,13 +2,16 @@
 
 from collections.abc import Iterable
 
+from msgspec import UNSET
+
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.harm import Harm, harm_of
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
 from ganger.domain.kube.ages import duration
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import gpu_figure, gpu_noun, so_many
+from ganger.queries.waiting.wait import MOST_LISTED
 from ganger.queries.why.answer.explanation import HelpfulChange
 
 
@@ -19,7 +22,9 @@ def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[Hel
 
 def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
     named = (*remedy.subjects, *(ref.subject for ref in refs_in([remedy.phrase])))
-    is_safe = remedy.proved or not any(isinstance(each, DeleteObject) for each in remedy.edits)
+    is_safe = (
+        remedy.proved or remedy.then_waits or not any(isinstance(each, DeleteObject) for each in remedy.edits)
+    )
     return HelpfulChange(
         change=audience.text(remedy.phrase),
         proved=remedy.proved,
@@ -33,22 +38,33 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
         loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
         gains=tuple(filter(audience.sees, remedy.gains)),
         others=_in_few_words(remedy, audience),
+        rivals=tuple(map(audience.subject, remedy.rivals[:MOST_LISTED])),
+        caveat=audience.text(remedy.caveat),
+        then_waits=remedy.then_waits,
+        for_job=remedy.for_job or UNSET,
+        free_by=UNSET if remedy.free_by is None else rfc3339(remedy.free_by),
+        level=2 if remedy.is_detail else 1,
     )
 
 
 def _in_few_words(remedy: Remedy, audience: Audience) -> str:
-    """`stops 2 Pods with 12 GPUs after 3h; may help Job eval`. Of hidden jobs, only lost Pods are counted."""
+    """`stops 2 Pods, and loses 3h of work on 12 GPUs`. Of hidden jobs, only lost Pods are counted."""
     words = []
     if loses := remedy.loses:
         pods, gpus = sum(each.pods for each in loses), sum(each.cards for each in loses)
         words.append(f"stops {so_many(pods, 'Pod')}")
         if all(audience.sees(each.subject) for each in loses):
             seconds = sum(each.run_seconds for each in loses) // pods
-            words[0] += f" with {gpu_figure(gpus)} {gpu_noun(gpus)}" if gpus else ""
-            words[0] += f" after {duration(seconds * SECOND)}" if seconds >= 60 else ""
+            lost = (
+                f", and loses {duration(seconds * SECOND)} of work"
+                if seconds >= 60 and not remedy.stops_no_work
+                else ""
+            )
+            cards = f" {'on' if lost else 'with'} {gpu_figure(gpus)} {gpu_noun(gpus)}" if gpus else ""
+            words[0] += lost + cards
     if gains := list(filter(audience.sees, remedy.gains)):
         whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.text((Ref.of(gains[0]),))
-        words.append(f"may help {whom}")
+        words.append(f"also starts {whom}")
     if harm_of(remedy) is Harm.LIFTS_POLICY:
         words.append("affects other jobs too")
     return "; ".join(words)

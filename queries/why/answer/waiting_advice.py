@@ -1,4 +1,4 @@
-"""Tells "never" from "not yet": whether the end of other jobs can help, and whether waiting still can."""
+"""Advice for a job that only waits for a program or a lock, and has no other remedy."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
@@ -8,7 +8,6 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
-from ganger.live.advising.unread_objects import unread_nodes
 from ganger.live.jobs.reader import JobReader
 from ganger.live.jobs.registry import READER_OF
 from ganger.queries.why.case.case import Case
@@ -27,36 +26,10 @@ _AWAIT_PROGRAM: Final = (
 
 
 def with_waiting_advice(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    """`with_never`. A job without a remedy also gets advice on its wait."""
+    """Return `findings`; a job without a remedy gets advice on its wait."""
     if case.level and findings and not any(each.remedies for each in findings):
         findings = [replace(findings[0], remedies=tuple(_advice(case, findings[0]))), *findings[1:]]
-    return with_never(case, findings)
-
-
-def with_never(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    """`findings`, whose summaries say if the end of all other jobs cannot help."""
-    return [
-        replace(each, summary=(*each.summary, ", even if all other jobs end"))
-        if each.never and each.agrees is not False and not _may_get_room(case, each, findings)
-        else each
-        for each in findings
-    ]
-
-
-def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
-    """Whether there may be more room than on the nodes that were read."""
-    if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
-        return False
-    from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
-
-    placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
-    if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
-        return True
-    state = case.state
-    lacks_nodes = state.remembered(
-        unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state))
-    )
-    return lacks_nodes or bool(scale_up_answers(case))
+    return list(findings)
 
 
 def _advice(case: Case, main: Finding) -> Iterator[Remedy]:

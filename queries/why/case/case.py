@@ -22,6 +22,7 @@ from ganger.live.jobs.view import JobView
 from ganger.live.jobs.viewing import view_of
 from ganger.live.read_kinds.declaration import ReadKind
 from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
 from ganger.queries.why.trial.trial import Trial
@@ -54,8 +55,15 @@ class Case:
 
     @cached_property
     def job(self) -> JobView:
-        makers = Makers.of(self.cluster, self.manifests_at, self.forked_at)
-        return view_of(self.state, self.manifests_at, self.ref, makers)
+        return view_of(self.state, self.manifests_at, self.ref, self.makers)
+
+    @property
+    def makers(self) -> Makers:
+        return Makers.of(self.cluster, self.manifests_at, self.forked_at)
+
+    def job_of(self, record: Pod | Group) -> Ref:
+        """Return the job of a Pod or a group of `state`."""
+        return job_of(self.cluster, self.state, record, self.makers)
 
     @cached_property
     def record(self) -> Pod | Group | None:
@@ -98,6 +106,10 @@ class Case:
     def for_its_scheduler(self) -> "Case":
         """The Case that can judge the job: the queue of `ganger schedule` lacks the Pods of others."""
         return replace(self, state=as_observed_only(self.state)) if self.waits_for_other_schedulers else self
+
+    def about(self, ref: Ref) -> "Case":
+        """Return the Case of another job at the same moment."""
+        return self.once_for_all(lambda _: replace(self, ref=ref), (Case.about, ref))
 
     def once(self, compute: Callable[["Case"], T]) -> T:
         """`compute(self)`, for what several checks need. It is computed at the first call."""

@@ -125,9 +125,13 @@ class SchedulingUnit(PendingPods):
 
     @cached_property
     def refusal_now(self) -> GroupAttempted | None:
-        """The policy `gpu` logs no refusal that only repeats, so the figures of the last one can be old."""
+        """The refusal as of now. A job is retried only if that can help, so its last attempt can be old."""
         entity = self.entity
-        if self.state.policy is None or entity is None or entity.gate is not None:
+        if entity is None or entity.gate is not None:
+            return None
+        if self.state.policy is None and (
+            self.shared is not None or entity.last_attempt == self.state.position
+        ):
             return None
         if entity.verdict is not LastOutcome.REJECTED:
             return None

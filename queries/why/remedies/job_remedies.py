@@ -20,7 +20,6 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.live.creation.as_created import as_created
 from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.viewing import view_of
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.edit_commands import commands_for
 from ganger.queries.why.case.job_edits import deleting, in_templates
@@ -33,9 +32,9 @@ from ganger.queries.why.case.job_size import (
     lower_where_set,
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
+from ganger.queries.why.checks.awaited.standstill import ending
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.remedies.groups_of_jobs import at_source
-from ganger.worker.object_views import record_of
 
 
 def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
@@ -60,7 +59,7 @@ def with_victims(case: Case, remedy: Remedy, jobs: Sequence[Ref] = ()) -> Remedy
 
 
 def _jobs_of(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
-    return list(dict.fromkeys(job_of(case.cluster, case.state, each) for each in records))
+    return list(dict.fromkeys(case.job_of(each) for each in records))
 
 
 def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
@@ -110,7 +109,9 @@ class _UsersObjects:
     # Other jobs
 
     def _is_made(self, subject: str) -> bool:
-        """Whether `subject` is a group of another system or of a job. To delete it alone frees nothing."""
+        """Whether `subject` is a job, or a group of another system. Its controller would replace its Pods."""
+        if Ref.of(subject).kind not in SCHEDULED_KINDS:
+            return True
         group = None if subject.startswith("Pod/") else self._case.state.group_of(subject)
         return group is not None and (group.foreign or _jobs_of(self._case, [group])[0].kind != group.kind)
 
@@ -123,10 +124,9 @@ class _UsersObjects:
 
     def _deletion(self, change: Remedy) -> Remedy:
         state = self._case.state
-        records = (record_of(state, *subject.split("/", 1)) for subject in change.subjects)
-        jobs = _jobs_of(self._case, (each for each in records if isinstance(each, Pod | Group)))
-        jobs = [each for job in jobs for each in self._instead_of(job)]
-        remedy = deleting([view_of(state, self._case.manifests_at, ref) for ref in jobs], change.edits)
+        jobs = [each for subject in change.subjects for each in self._instead_of(Ref.of(subject))]
+        edits = dict.fromkeys((*change.edits, *ending(self._case, jobs)))  # that frees their quota, too
+        remedy = deleting([view_of(state, self._case.manifests_at, ref) for ref in jobs], edits)
         is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
         if remedy.commands or not is_bare:
             return remedy

@@ -1,42 +1,85 @@
-"""Tests one remedy: makes its edits on a copy of the cluster, and runs the checks of all stages there."""
+"""Tests one remedy for its job alone: makes its edits on a copy, and runs the checks of all stages there."""
 
 from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.rivals import Rivalry, rivals_of
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.planned_pods import is_about_job, planned
+from ganger.queries.why.checks.awaited.ending_jobs import fits_when_jobs_end, lasting_cause, may_only_wait
 from ganger.queries.why.checks.runner import findings_of
 from ganger.queries.why.checks.scheduling.withheld_preemption import PAUSED
 from ganger.queries.why.trial.deadlines import interrupted_by
 from ganger.queries.why.trial.setbacks import relies_on_healing
 
-_RIVALS_FIRST: Final = ("other waiting jobs can take the free nodes first",)
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 
 
 def tested(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:
-    """`remedy` for the job with `findings`, with the result of its test. Raises CutOff."""
+    """`remedy` for the job with `findings`, with the result of its test. Raises CutOff.
+
+    If `remedy` says `then_waits`, a search has shown that the job fits once the running jobs have ended.
+    """
     budget.spend()
     with interrupted_by(budget):
         if (after := case.after(remedy.edits)) is None:
-            return remedy
-        remedy = _with_victims(judged(remedy, left_in(after, findings)), case, after)
-        return among_rivals(_if_nothing_heals(remedy, case, after), after)
+            return replace(remedy, then_waits=False)
+        left = left_in(after, findings)
+        remedy = _if_nothing_heals(_with_victims(judged(remedy, left), case, after), case, after)
+        only_lacks_room = all(each.is_shortage for each in left if each.needs_change)
+        if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == WAIT_FOR_JOBS:
+            return replace(remedy, then_waits=False)
+        is_repair = remedy.then_waits or (
+            cannot_start(case, findings) and fits_when_jobs_end(after) is not False
+        )
+        return replace(remedy, then_waits=is_repair)
+
+
+def cannot_start(case: Case, findings: Sequence[Finding]) -> bool:
+    """Return True if the checks or a count show that the end of other jobs is not enough."""
+    if not may_only_wait(findings):
+        return findings[0].needs_change and findings[0].is_used_by_others is False
+    return lasting_cause(findings) is not None or case.once(fits_when_jobs_end) is False
+
+
+def through_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
+    """`remedy`, with which a search has placed the Pods, judged by the other stages. It uses no budget."""
+    unit = case.unit
+    if not remedy.edits and not remedy.evicts:
+        return remedy
+    if remedy.evicts and unit is not None and (system := unit.reported.system) and system.schedules:
+        return remedy  # whether it preempts is in its configuration, which is not read
+    others = [each for each in findings if each.stage is not Stage.SCHEDULING]
+    needs_checks = is_about_job(case) or sum(each.needs_change for each in findings) > 1
+    needs_checks |= unit is not None and unit.dry_run.has_own_rules
+    after = case.after(remedy.edits) if needs_checks else None
+    if after is None:
+        return replace(judged(remedy, others), remains=())
+    left = left_in(after, findings)
+    if remedy.evicts:  # no check waits for the victims to end
+        left = [each for each in left if each.stage is not Stage.SCHEDULING]
+    return judged(remedy, left)
 
 
 def left_in(after: Case, before: Sequence[Finding]) -> list[Finding]:
     """What the checks find on a copy, but for the lack of the Pods which its controller would now make.
 
     A copy makes all Pods of a changed template at once. Their operator does not, so a circle stays.
+    A job that is ahead in a queue is a rival, and no cause, unless it was the only cause or never starts.
     """
+    left = findings_of(after)
+    causes = [each for each in before if each.needs_change]
+    if any(each.code not in BEHIND_CODES for each in causes) and all(
+        each.is_used_by_others for each in causes if each.code in BEHIND_CODES
+    ):
+        left = [each for each in left if each.code not in BEHIND_CODES]
     if after.job.missing:
-        return [each for each in findings_of(after) if each.code != "scheduling.minimum"]
-    return [*(each for each in before if each.code == "controller.circle"), *findings_of(after)]
+        return [each for each in left if each.code != "scheduling.minimum"]
+    return [*(each for each in before if each.code == "controller.circle"), *left]
 
 
 def judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
@@ -60,8 +103,6 @@ def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:
     setbacks = case.state.gpu.setbacks
     if not (remedy.proved and (setbacks.stuck or setbacks.has_refusing_nodes)):
         return remedy
-    from ganger.queries.why.case.planned_pods import planned
-
     if (plan := planned(after)).entity is None or plan.entity.gate is not None:
         return remedy
     bindings = plan.trial.decide(plan.entity).bindings
@@ -70,30 +111,12 @@ def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:
     return remedy
 
 
-def among_rivals(remedy: Remedy, after: Case) -> Remedy:
-    """The checks find room for the job alone. `remedy` is not enough if other jobs can take that room."""
-    if not remedy.proved or remedy.evicts:
-        return remedy
-    from ganger.queries.why.case.planned_pods import planned
-    from ganger.queries.why.remedies.incoming import incoming_pods
-
-    if (plan := planned(after)).entity is None:
-        return remedy
-    rivals = rivals_of(plan.trial.state, plan.entity, incoming_pods(after))
-    if rivals.is_simulated or not rivals.demands:
-        return remedy
-    rivalry = Rivalry(plan.trial.state, plan.entity, rivals)
-    if rivalry.can_count and rivalry.fits_alone() and not rivalry.fits_in_any_order():
-        return replace(remedy, proved=False, remains=_RIVALS_FIRST)
-    return remedy
-
-
 def _with_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
     """`remedy`, which says whom Kueue would preempt `after` it: for this job, or for other jobs."""
     if (queued := queued_workload(after)) is None:
         return remedy
     keys = [each.workload for each in queued.admission.victims]
-    if remedy.proved and remedy.kind != "waitForJobs" and (before := queued_workload(case)) is not None:
+    if remedy.proved and remedy.kind != WAIT_FOR_JOBS and (before := queued_workload(case)) is not None:
         evicted = (each for each in queued.settlement.evicted if each not in before.settlement.evicted)
         keys += [each.workload for each in evicted if each.workload not in keys]
     if not keys:

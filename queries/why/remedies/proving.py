@@ -1,51 +1,63 @@
-"""Tests the remedies that checks propose, and adds those of the search for the scheduling stage."""
+"""Tests the remedies that checks propose, and adds those of the searches.
+
+Each remedy is found and tested for the job alone. Then it gets its side effects, and its rivals.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy, Stage
-from ganger.domain.findings.harm import least_harm_first
+from ganger.domain.findings.finding import (
+    BEHIND_CODES,
+    QUOTA_CODES,
+    WAIT_FOR_JOBS,
+    WAIT_FOR_RETRY,
+    Effect,
+    Finding,
+    Remedy,
+    Stage,
+)
+from ganger.domain.findings.harm import SMALLER, ranked_remedies
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.remedies.judging import among_rivals, judged, left_in, tested
+from ganger.queries.why.checks.awaited.ending_jobs import Waiting, may_only_wait
+from ganger.queries.why.checks.scheduling.empty_nodes import to_fit_nodes
+from ganger.queries.why.remedies.judging import cannot_start, tested, through_other_stages
 from ganger.queries.why.remedies.other_schedulers import drops_unjudged, within_its_queue
 from ganger.queries.why.remedies.side_effects import with_side_effects
 
-_OF_QUOTA: Final = (
-    "queue.quotaExceeded",
-    "queue.behindAnother",
-    "queue.borrowingBlocked",
-    "queue.topology",
-    "queue.overLimit",
-    "creation.quotaExceeded",
-)
+_OF_QUOTA: Final = (*QUOTA_CODES, *BEHIND_CODES, "queue.topology")
 """The causes before the scheduling stage that more quota or more nodes can lift."""
 
 _NOT_BY_ROOM: Final = ("scheduling.wouldNotBind", "scheduling.neededMember", "scheduling.memberStuck")
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
 
+_QUEUES: Final = ("ClusterQueue", "Queue", "ResourceQuota")
 _MORE: Final = frozenset(("raiseQuota", "addNodes"))
 
 
 class Remedied(NamedTuple):
     """`findings` with tested remedies. `not_tried` names the changes that were left when the budget ended.
 
-    With a `plugin_error`, none was tested: a plugin of another package cannot be used.
+    With a `plugin_error`, none was tested: a plugin of another package cannot be used. `failures` has a
+    sentence for each search that has failed. `fitting` is as for `ranked_remedies`.
     """
 
     findings: list[Finding]
     not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
+    failures: tuple[str, ...] = ()
+    waiting: Waiting = Waiting.NOT_TESTED
+    fitting: frozenset[str] = frozenset()
 
     @property
     def remedies(self) -> list[Remedy]:
-        """The remedies of all findings, in the order of their harm."""
-        return sorted((remedy for each in self.findings for remedy in each.remedies), key=least_harm_first)
+        """The remedies of all findings, in the order of the answer."""
+        return ranked_remedies(self.findings, self.fitting)
 
 
 class HelpKeeper(Protocol):
@@ -62,7 +74,7 @@ def with_remedies(
     A remedy is `proved` only if no stage still blocks after it. Otherwise it says what `remains`.
     """
     if budget is None or not case.level:
-        return Remedied(list(findings))
+        return Remedied(list(findings), fitting=_to_fit_quota(findings))
     try:
         if isinstance(budget, SearchBudget):
             budget.fit_to(case.state)
@@ -78,25 +90,68 @@ class _RemedyTests:
     def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
         self._case, self._findings, self._budget = case, list(findings), budget
         self._not_tried: dict[str, None] = {}
+        self._waiting = Waiting.NOT_TESTED
+        self._fitting = _to_fit_quota(findings)
 
     def run(self) -> Remedied:
         findings = [
             _without_useless(replace(each, remedies=tuple(map(self._tested, each.remedies))))
-            for each in self._findings
+            for each in self._with_wait()
         ]
-        findings = self._with_quota_and_nodes(findings)
+        with self._searching("more quota with more nodes"):
+            findings = self._with_quota_and_nodes(findings)
         index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
         if index is not None and not self._waits_for_stuck_member():
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
-            possible = filter(None, (within_its_queue(self._case, each) for each in self._searched()))
-            found = (each for each in possible if (each.kind, each.subjects) not in known)
-            findings[index] = replace(findings[index], remedies=(*findings[index].remedies, *found))
-        findings = list(map(self._with_side_effects, findings))
+            with self._searching("changes of the nodes and of the job"):
+                for found in filter(None, (within_its_queue(self._case, each) for each in self._searched())):
+                    if (found.kind, found.subjects) not in known:
+                        findings[index] = replace(
+                            findings[index], remedies=(*findings[index].remedies, found)
+                        )
+        findings = [replace(each, remedies=tuple(self._among_others(each.remedies))) for each in findings]
         # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
         is_unsure = self._case.unit is not None and self._case.unit.reported.names_avoided_nodes
         if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
             findings = list(map(_without_proof, findings))
-        return Remedied(findings, tuple(self._not_tried))
+        failures = (
+            f"the search for {name} failed with {error}, which is a fault of ganger"
+            for name, error in self._budget.failures.items()
+        )
+        return Remedied(findings, tuple(self._not_tried), "", tuple(failures), self._waiting, self._fitting)
+
+    @contextmanager
+    def _searching(self, name: str) -> Iterator[None]:
+        """Go on without the search `name` if it fails, or if the budget ends."""
+        try:
+            with self._budget.searching(name):
+                yield
+        except CutOff:
+            self._not_tried[name] = None
+
+    def _with_wait(self) -> list[Finding]:
+        """Return the findings with one remedy to wait, for all stages, in place of those of the checks."""
+        case, findings = self._case, self._findings
+        if (
+            may_only_wait(findings)
+            and not cannot_start(case, findings)
+            and not self._waits_for_stuck_member()
+        ):
+            from ganger.queries.why.remedies.waiting import search_wait
+
+            with self._searching("jobs to wait for"):
+                self._waiting, wait = search_wait(case, findings, self._budget)
+                main, *others = (
+                    replace(
+                        each,
+                        remedies=tuple(
+                            one for one in each.remedies if one.kind != WAIT_FOR_JOBS or not one.edits
+                        ),
+                    )
+                    for each in findings
+                )
+                return [replace(main, remedies=(wait, *main.remedies)) if wait else main, *others]
+        return findings
 
     def _waits_for_stuck_member(self) -> bool:
         """A Trial would make the replacement for which its controller may wait."""
@@ -114,72 +169,77 @@ class _RemedyTests:
             return findings
         from ganger.queries.why.remedies.across_stages import quota_and_nodes
 
-        try:
-            whole = quota_and_nodes(self._case, self._findings, self._budget)
-        except CutOff:
-            self._not_tried["more quota with more nodes"] = None
-            return findings
+        whole = quota_and_nodes(self._case, self._findings, self._budget)
         if whole is None:
             return findings
         return [
             replace(each, remedies=(*each.remedies, whole)) if each is cause else each for each in findings
         ]
 
-    def _with_side_effects(self, finding: Finding) -> Finding:
-        kept = (each for each in finding.remedies if not drops_unjudged(self._case, each))
-        remedies = (with_side_effects(self._case, each) for each in kept)
-        return replace(finding, remedies=tuple(each for each in remedies if each is not None))
+    def _among_others(self, remedies: Sequence[Remedy]) -> Iterator[Remedy]:
+        """Yield `remedies` with their side effects and rivals, whatever is left of the budget."""
+        case = self._case
+        for remedy in remedies:
+            with self._searching(f"the effects of {remedy.kind}"):
+                if drops_unjudged(case, remedy) or (found := with_side_effects(case, remedy)) is None:
+                    continue
+                if found.edits and (found.proved or found.kind == WAIT_FOR_JOBS) and case.once(_has_rivals):
+                    from ganger.queries.why.remedies.rival_jobs import against_rivals
+
+                    found = against_rivals(case, self._findings[0], found)
+                yield found
 
     def _tested(self, remedy: Remedy) -> Remedy:
-        if not remedy.edits and remedy.kind != WAIT_FOR_RETRY:
-            return remedy
-        try:
-            return tested(self._case, self._findings, remedy, self._budget)
-        except CutOff:
-            self._not_tried["tests of the other changes"] = None
-            return remedy
+        if not remedy.proved and (remedy.edits or remedy.kind == WAIT_FOR_RETRY):
+            with self._searching("tests of the other changes"):
+                return tested(self._case, self._findings, remedy, self._budget)
+        return remedy
 
     def _searched(self) -> Iterator[Remedy]:
+        """A job that cannot start is repaired for the cluster as it is once the running jobs have ended.
+
+        So it is not made as small as the room that happens to be free.
+        """
         from ganger.queries.why.remedies.job_remedies import only_bound_pods, remedy_of
         from ganger.queries.why.remedies.job_search import JobSearch
 
-        search = JobSearch(self._case, self._budget)
+        case, search = self._case, JobSearch(self._case, self._budget)
         if not search.lacks_nodes:
             return
-        case, plan, own = self._case, search.plan, search.own
-        try:
+        with self._searching("--preempt-others"):
             if (flag := search.preempting_others()) is not None:
-                yield self._through_other_stages(flag, is_job=bool(own))
-        except CutOff:
-            self._not_tried["--preempt-others"] = None
-        found = search.all_changes()
-        self._not_tried |= dict.fromkeys(found.not_tried)
-        for tried in found.changes:
-            if own.isdisjoint(tried.evicts) and (remedy := remedy_of(case, plan, tried)) is not None:
-                yield self._through_other_stages(remedy, is_job=bool(own))
-        smaller = only_bound_pods(case, plan)
-        if smaller is not None and all(each.kind != smaller.kind for each in found.changes):
+                yield through_other_stages(case, self._findings, flag)
+        is_hopeless = self._waiting is Waiting.IN_VAIN or cannot_start(case, self._findings)
+        if is_hopeless:
+            self._fitting |= to_fit_nodes(search.plan.trial.state, search.plan.pods, case.job)
+        repairs = search.repairs() if is_hopeless else None
+        now = search.changes(has_repairs=bool(repairs and repairs.changes))
+        self._not_tried |= dict.fromkeys(now.not_tried)
+        later = {each.kind: each for each in (repairs.changes if repairs else ())}
+        for tried in now.changes:
+            if tried.kind in later and tried.kind in SMALLER:
+                continue
+            later.pop(tried.kind, None)
+            if search.own.isdisjoint(tried.evicts) and (remedy := remedy_of(case, search.plan, tried)):
+                yield through_other_stages(case, self._findings, remedy)
+        for tried in later.values():
+            if not tried.evicts and (remedy := remedy_of(case, search.plan, tried)) is not None:
+                yield self._tested(replace(remedy, then_waits=True))
+        smaller = only_bound_pods(case, search.plan)
+        if smaller is not None and all(each.kind != smaller.kind for each in (*now.changes, *later.values())):
             yield from (each for each in (self._tested(smaller),) if each.proved)
 
-    def _through_other_stages(self, remedy: Remedy, *, is_job: bool) -> Remedy:
-        """The search has shown that the Pods are placed. Its few results are all judged, whatever is left of
-        the budget."""
-        unit = self._case.unit
-        if not remedy.edits and not remedy.evicts:
-            return remedy
-        if remedy.evicts and unit is not None and (system := unit.reported.system) and system.schedules:
-            return remedy  # whether it preempts is in its configuration, which is not read
-        others = [each for each in self._findings if each.stage is not Stage.SCHEDULING]
-        needs_checks = is_job or sum(each.needs_change for each in self._findings) > 1
-        needs_checks |= unit is not None and unit.dry_run.has_own_rules
-        after = self._case.after(remedy.edits) if needs_checks else None
-        if after is None:
-            return replace(judged(remedy, others), remains=())
-        left = left_in(after, self._findings)
-        if remedy.evicts:  # no check waits for the victims to end
-            left = [each for each in left if each.stage is not Stage.SCHEDULING]
-        remedy = judged(remedy, left)
-        return remedy if queued_workload(after) is None else among_rivals(remedy, after)  # it may admit more
+
+def _has_rivals(case: Case) -> bool:
+    """Return False if no other Pod waits, and no queue or quota keeps one out."""
+    state, own = case.state, {pod.key for pod in case.job.pods}
+    waiting = (pod for pod in state.pods.values() if pod.node is None and not pod.terminal)
+    has_queues = any(kind.partition(".")[0] in _QUEUES and some for kind, some in state.read_objects.items())
+    return has_queues or any(pod.key not in own for pod in waiting)
+
+
+def _to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
+    return SMALLER if any(each.never and each.code in QUOTA_CODES for each in findings) else frozenset()
 
 
 def _needs_more(finding: Finding) -> bool:
@@ -197,13 +257,16 @@ def _is_enough_more(remedy: Remedy) -> bool:
 
 def _without_useless(finding: Finding) -> Finding:
     """Drop the remedies after which the job still waits in a queue, if another remedy gets it admitted."""
-    useful = tuple(each for each in finding.remedies if each.remains != finding.summary)
+    useful = tuple(each for each in finding.remedies if each.remains != finding.summary or each.then_waits)
     has_better = finding.stage is Stage.QUEUE and any(each.proved or each.remains for each in useful)
     return replace(finding, remedies=useful) if has_better else finding
 
 
 def _without_proof(finding: Finding) -> Finding:
-    return replace(finding, remedies=tuple(replace(each, proved=False) for each in finding.remedies))
+    return replace(
+        finding,
+        remedies=tuple(replace(each, proved=False, rivals=(), caveat=()) for each in finding.remedies),
+    )
 
 
 def _is_for_search(finding: Finding) -> bool:

@@ -14,29 +14,28 @@ from msgspec import UNSET
 from ganger.domain.counterfactuals.goal import Goal
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import waiting_entity
-from ganger.domain.findings.edits import ChangeObject, Edit, PutObject
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutObject
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import (
     Added,
     Event,
-    GroupAttempted,
-    NodesHeld,
     Payload,
     PodAdded,
+    PodAssumed,
+    PodBound,
     PodEvicted,
     PodUpdated,
-    Setback,
     Updated,
 )
-from ganger.domain.scheduling.cycle import decide, decide_for, next_due
+from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
+from ganger.domain.scheduling.gpu.reservations import next_timer
 from ganger.domain.state.gpu.stuck import newly_stuck
 from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.queries.why.trial.deadlines import interrupted_by
-from ganger.queries.why.trial.hopeless import Demands, HopelessEntities
 from ganger.queries.why.trial.overdue_pods import is_overdue
 from ganger.queries.why.trial.setbacks import prolong_setbacks
 from ganger.worker.cluster import Cluster
@@ -52,8 +51,7 @@ class Trial:
     """`state` of `cluster` at `now`, in microseconds. The given State is forked before the first change.
 
     If `state` is that of another Trial, `made` are the manifests which the log does not have. `payloads` are
-    all that has happened on it. `line` is how many times the jobs ahead of its goal could fill the room,
-    when a run first gave some of it away.
+    all that has happened on it.
     """
 
     def __init__(
@@ -67,8 +65,6 @@ class Trial:
         self._logged: dict[int, Mapping[str, Any]] = {}
         self._owns_state = False
         self._uids = 0
-        self.line: int | None = None
-        self._demands = Demands(state.position)
 
     def fork(self) -> "Trial":
         """Another Trial that goes on from here."""
@@ -103,18 +99,25 @@ class Trial:
         from ganger.queries.why.trial.read_edits import read_edit, read_kind_of
 
         plain: list[Edit] = []
-        batch = self.new_batch()
+        batch, gone = self.new_batch(), dict[Payload, None]()
         for edit in edits:
             kind = read_kind_of(edit)
+            if gone and not (kind and isinstance(edit, DeleteObject)):
+                self._append(gone)
+                batch, gone = self.new_batch(), {}
             if kind is None:
                 plain += make(batch, edit, at_once=at_once)
                 continue
             self._append(batch.payloads)
-            self._append(read_edit(self.state, self.manifests_at, kind, edit, self.new_uid()))
+            payloads = read_edit(self.state, self.manifests_at, kind, edit, self.new_uid())
+            if isinstance(edit, DeleteObject):  # jobs go together, so that their owners are indexed only once
+                gone |= dict.fromkeys(payloads)
+            else:
+                self._append(payloads)
             changed = isinstance(edit, ChangeObject) and self.state.read_objects[kind.name][edit.key]
             plain.append(PutObject(changed.manifest) if changed else edit)
             batch = self.new_batch()
-        self._append(batch.payloads)
+        self._append([*batch.payloads, *gone])
         return plain
 
     def create_claims(self) -> None:
@@ -128,14 +131,6 @@ class Trial:
             events = self._append(batch.payloads)
             controllers.observe(self.state, events)
 
-    def with_only(self, name: str) -> "Trial":
-        """Try no entity but `name`, unless a later change wakes another one. Returns this Trial."""
-        queue = self._own_state().queue
-        for other in queue.entities:
-            if other != name:
-                queue.set_aside(other)
-        return self
-
     def decide(self, entity: Entity) -> Decision:
         """Try `entity` of `state`, which nothing gates. Nothing changes.
 
@@ -145,63 +140,52 @@ class Trial:
         anew.findings = b""
         return decide_for(self.state, anew, self.now)
 
-    def run(self, goal: Goal, budget: SearchBudget, *, run_times: bool = False) -> tuple[str, ...] | None:
+    def run(self, goal: Goal, budget: SearchBudget) -> tuple[str, ...] | None:
         """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
 
-        Without `run_times`, no Pod ends by itself. So nothing starts only because another Pod has finished.
-        No stuck Pod ends, and no avoided node opens.
-        Nodes and controllers act before the scheduler, as in the worker. What plainly has no room is not
-        tried, so the State has no findings about it afterwards. Raises CutOff.
+        No other waiting entity is tried, but it keeps the nodes that are nominated or reserved for it. No Pod
+        ends by itself, no stuck Pod ends, and no avoided node opens. Nodes and controllers act before the
+        scheduler, as in the worker. Raises CutOff.
         """
-        hopeless = HopelessEntities(self._own_state(), self._demands)
-        try:
-            with interrupted_by(budget):
-                return self._run(goal, budget, hopeless, run_times=run_times)
-        finally:
-            hopeless.put_back()
+        with interrupted_by(budget):
+            return self._run(goal, budget)
 
-    def _run(
-        self, goal: Goal, budget: SearchBudget, hopeless: HopelessEntities, *, run_times: bool
-    ) -> tuple[str, ...] | None:
+    def _run(self, goal: Goal, budget: SearchBudget) -> tuple[str, ...] | None:
         from ganger.worker.controllers.manager import ControllerManager
         from ganger.worker.kubelet import Kubelet
         from ganger.worker.loop import earliest
 
-        state, end, self.line = self.state, self.now + LONGEST, None
+        state, end = self._own_state(), self.now + LONGEST
         self._append(newly_stuck(state, self.now))
         prolong_setbacks(state, self.now, end + 1)
         changing = [key for key in starting_or_ending(state.pods.values()) if not self._is_stuck(key)]
-        for key in () if run_times else changing:
+        for key in changing:
             _run_on(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
         evicted: list[str] = []
+        refused_at: tuple[int, int] | None = None  # a position and a time
         while not goal.reached(state):
             batch, due = self.new_batch(), kubelet.next_due(state)
             if due is not None and due <= self.now:
                 kubelet.act(state, batch, self.now)
             elif controllers.has_work:
                 controllers.act(state, batch)
+            elif refused_at != (state.position, self.now):
+                if (entity := waiting_entity(state, goal.kind, goal.key)) is not None and entity.gate is None:
+                    budget.spend()
+                    batch.payloads += decide_for(state, entity, self.now).payloads
+                if not any(isinstance(each, PodBound | PodAssumed) for each in batch.payloads):
+                    refused_at = state.position + len(batch.payloads), self.now
             else:
-                budget.spend()
-                if not (decided := self._next_batch(hopeless)):
-                    due = earliest(due, next_due(state, self.now))
-                    if due is None or due > end:
-                        return None
-                    self.now = max(self.now, due)
-                    continue
-                batch.payloads += decided
-                takes_room = any(not isinstance(each, NodesHeld | Setback) for each in decided[1:])
-                if self.line is None and isinstance(attempt := decided[0], GroupAttempted) and takes_room:
-                    entity = state.queue.entities[attempt.entity]
-                    self.line = hopeless.line_before(
-                        waiting_entity(state, goal.kind, goal.key) or entity, self.now
-                    )
-            self._append(hopeless.before(batch.payloads))
+                due = earliest(due, None if state.policy is None else next_timer(state, self.now))
+                if due is None or due > end:
+                    return None
+                self.now = max(self.now, due)
             events = self._append(batch.payloads)
             for each in batch.payloads:
                 if isinstance(each, PodEvicted):
                     evicted.append(each.pod)
-                elif not run_times and isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
+                elif isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
                     _run_on(state, each.key)
             kubelet.observe(state, events)
             controllers.observe(state, events)
@@ -213,15 +197,6 @@ class Trial:
         if state.observed is None:
             return key in state.gpu.setbacks.stuck
         return is_overdue(state, state.pods[key], self.now)
-
-    def _next_batch(self, hopeless: HopelessEntities) -> Sequence[Payload]:
-        """That of the next decision; empty if nothing is due."""
-        if self.state.policy is not None:  # an entity without room may hold nodes, so none is set aside
-            return () if (decision := decide(self.state, self.now)) is None else decision.payloads
-        if (entity := hopeless.first_other(self.now)) is None:
-            return ()
-        refusal = hopeless.refusal(entity, self.now)
-        return (refusal,) if refusal else decide_for(self.state, entity, self.now).payloads
 
     def new_batch(self) -> "Batch":
         """An empty batch on `state` as it is now."""

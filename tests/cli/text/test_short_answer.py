@@ -57,10 +57,16 @@ QUOTA = finding(
 )
 
 
-def test_the_causes_come_first_then_one_quote_then_three_remedies():
+def test_the_causes_come_first_then_one_quote_then_the_remedies_of_level_1():
     room = finding(Effect.CLEARED, "there is room on the nodes for its 2 Pods", code="scheduling.room")
     wait, short = change("wait for Job eval"), change("add a node", commands=("no",), remains="the quota")
-    changes = (change("raise the quota to 12", commands=("kubectl patch …",)), wait, wait, short, change("x"))
+    changes = (
+        change("raise the quota to 12", commands=("kubectl patch …",)),
+        wait,
+        wait,
+        short,
+        change("x", level=2),
+    )
     scheduler = SchedulerVerdict(name="other", reason="", message="0/3 nodes are available", since="")
     assert lines(QUOTA, room, would_help=changes, scheduler=scheduler) == [
         "Job team/train has not started: 2 of its 4 Pods cannot be created",

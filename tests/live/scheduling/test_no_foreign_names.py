@@ -92,7 +92,7 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
     cause = because(cluster, "PodGroup/default/g", clock.now())
     headline = why_job(cluster, Ref.of("PodGroup/default/g")).findings[0]
     assert headline.code == f"scheduling.{name.split()[0]}"
-    assert cause.startswith(headline.summary)
+    assert cause.partition(":")[0] in headline.summary
     conditions = cluster.state.pods["default/g-0"].condition, cluster.state.groups["default/g"].condition
     assert "zz" not in f"{cause} {conditions}"
     assert "zz" in headline.text or "in another" not in cause  # an administrator reads the names

@@ -122,4 +122,4 @@ def test_pods_of_the_same_job_hold_nothing_and_are_not_to_be_deleted(tmp_path: P
     assert told.note.startswith("2 other Pods of Job train run and use 2 nvidia.com/gpu; ")
     assert [each.workload for each in told.holders] == ["Job/default/other"] * others
     deleted = [each.subjects for each in told.would_help if each.kind == "delete"]
-    assert deleted == [("Pod/default/other-0",)] * others
+    assert deleted == [("Job/default/other",)] * others

@@ -40,8 +40,9 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
     ]
     assert told.cause.objects[-1] == "Pod/default/notebook"
     changes = [change.change for change in told.would_help]
-    assert changes[:2] == ["add 2 nodes like a", "lower minCount to 1"]
-    assert "uncordon node cordoned, and delete Pod notebook" in changes[2:]
+    assert changes[0].startswith("uncordon node cordoned, and repair node silent")
+    assert changes[1] == "add 2 nodes like a"
+    assert [each.level for each in told.would_help if each.kind == "lowerMinimum"] == [2]
     (gpus, *_) = told.shapes[0].resources
     assert (gpus.free_on_best_node, gpus.free_in_cluster, gpus.free_elsewhere) == ("7", "14", "16")
 

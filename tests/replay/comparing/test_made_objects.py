@@ -267,14 +267,17 @@ def test_the_pods_of_a_cron_job_count_once(submit):
     manifest = thing(
         "batch/v1", "CronJob", "c", {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 9)["spec"]}}
     )
-    assert submit(cluster_of(), manifest)[0].cause == "its Pod does not fit"
+    assert submit(cluster_of(), manifest)[0].cause == "its Pod does not fit, even if all other jobs end"
 
 
 def test_the_pods_of_a_changed_deployment_count_once(submit):
     old = deployment(2, 1, uid="d")
     replica_set = owned(thing("apps/v1", "ReplicaSet", "a-1", old["spec"], uid="r"), old)
     pods = [owned(thing("v1", "Pod", f"a-1-{n}", spec_of(1, nodeName="n0")), replica_set) for n in range(2)]
-    assert submit(cluster_of(old, replica_set, *pods), deployment(2, 9))[0].cause == "its 2 Pods do not fit"
+    assert (
+        submit(cluster_of(old, replica_set, *pods), deployment(2, 9))[0].cause
+        == "its 2 Pods do not fit, even if all other jobs end"
+    )
 
 
 @pytest.mark.parametrize(("flavors", "starts"), [(["any"], False), (["any", "other"], None)])

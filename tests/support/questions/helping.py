@@ -1,8 +1,13 @@
 """Changes that are offered, made by a user of a real cluster."""
 
+from functools import partial
+
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.findings.finding import Remedy
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.why.case.case import Case
 from ganger.queries.why.remedies.help_search import help_on
+from ganger.queries.why.remedies.job_search import other_job
 from ganger.queries.why.trial.editing import make
 from ganger.queries.why.trial.trial import LONGEST, Trial
 from ganger.worker.batch import Request
@@ -28,4 +33,9 @@ def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: R
 
 def help_for(cluster, state, kind, key, *, now, budget):
     """The changes that the search finds for the object, which waits in `state`."""
-    return help_on(Trial(cluster, state, now), kind, key, budget)
+    return changes_on(Trial(cluster, state, now), kind, key, budget)
+
+
+def changes_on(trial, kind, key, budget, **options):
+    case = Case(trial.cluster, trial.state, trial.now, Ref.of(f"{kind}/{key}"))
+    return help_on(trial, kind, key, budget, job_of=partial(other_job, case), **options)

@@ -2,8 +2,10 @@
 
 from collections.abc import Iterator, Sequence
 
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.resources import PODS, at_rest
 from ganger.domain.log.events import PodDeleted
-from ganger.domain.quota.objects import ResourceGroup
+from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.case.case import Case
@@ -69,6 +71,20 @@ def _placing(queued: QueuedWorkload, flavors: Sequence[str]) -> QueuePlacing:
     return QueuePlacing(
         {key: value for spec in specs for key, value in (spec.get("nodeLabels") or {}).items()},
         [each for spec in specs for each in spec.get("tolerations") or ()],
+    )
+
+
+def shape_in_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor]) -> PodShape:
+    """Return the shape that a Pod of `pods` has once Kueue has given it `flavors`."""
+    labels = {label: value for each in flavors for label, value in each.node_labels.items()}
+    requests = (
+        (name, at_rest(each)) for name, each in sorted(pods.requests.items()) if each and name != PODS
+    )
+    return PodShape(
+        requests=tuple(requests),
+        tolerations=(*pods.tolerations, *(one for each in flavors for one in each.tolerations)),
+        node_selector=tuple(sorted({**pods.node_selector, **labels}.items())),
+        required=pods.affinity or None,
     )
 
 

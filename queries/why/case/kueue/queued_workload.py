@@ -71,6 +71,12 @@ class QueuedWorkload:
         """What Kueue would do now with all Workloads."""
         return settle(self.with_own, self.room.fits)
 
+    @cached_property
+    def settlement_of_others(self) -> Settlement:
+        """What Kueue would do now if this Workload did not exist."""
+        others = {key: each for key, each in self.objects.workloads.items() if key != self.workload.key}
+        return settle(replace(self.objects, workloads=others), self.room.fits)
+
     def would_pass(self, **changed: Any) -> bool:
         """Whether the Workload would get quota with these fields."""
         if not self.wants_remedies:

@@ -11,14 +11,12 @@ from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, Quota
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.viewing import view_of
 from ganger.live.observing.memberships import also_called
 from ganger.live.queues.kueue.reading import quota_objects
 from ganger.live.queues.kueue.topology import TopologyRoom
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.live.read_kinds.objects import object_of
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.kueue.stored import condition_of
 
@@ -83,7 +81,7 @@ class QueuesNow:
         """The job of a Workload, or else the Workload."""
         if key not in self._jobs:
             case, group = self._case, self._group_of(key)
-            ref = None if group is None else job_of(case.cluster, case.state, group)
+            ref = None if group is None else case.job_of(group)
             own = Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}")
             self._jobs[key] = own if ref is None or ref.kind in SCHEDULED_KINDS else ref
         return self._jobs[key]
@@ -93,8 +91,8 @@ class QueuesNow:
             return ()
         if key not in self._pods:
             case = self._case
-            makers = Makers.of(case.cluster, case.manifests_at, case.forked_at)
-            ref = job_of(case.cluster, case.state, group)
+            makers = case.makers
+            ref = case.job_of(group)
             self._pods[key] = view_of(case.state, case.manifests_at, ref, makers).pods
         return self._pods[key]
 

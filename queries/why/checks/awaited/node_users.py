@@ -9,7 +9,6 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.reader import is_active
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, standstills_among, with_standstills
 from ganger.queries.why.checks.awaited.standstill import examines_others
@@ -58,4 +57,4 @@ def _likely_stalled(case: Case, pods: Sequence[Pod], resource: str) -> list[Ref]
         if pod.node in nodes and (resource == PODS or pod.spec.shape.requested(resource)) and is_active(pod)
     )
     first = nsmallest(MOST_EXAMINED, users, key=lambda pod: (pod.phase == "Running", pod.created_us, pod.key))
-    return list(dict.fromkeys(job_of(case.cluster, case.state, pod) for pod in first))
+    return list(dict.fromkeys(case.job_of(pod) for pod in first))

@@ -68,10 +68,15 @@ def standstill_of(case: Case, ref: Ref) -> Standstill | None:
 
 
 def ending(case: Case, jobs: Iterable[Ref]) -> tuple[Edit, ...]:
-    """The edits that show the end of `jobs` on a copy: their Pods and their Workloads are gone."""
+    """The edits that show the end of `jobs` on a copy: their Pods, groups and Workloads are gone."""
     edits: list[Edit] = []
-    for other in (replace(case, ref=ref) for ref in jobs if _exists(case, ref)):
+    for other in (case.about(ref) for ref in jobs if _exists(case, ref)):
         edits += (DeleteObject(POD.name, pod.key) for pod in other.job.pods)
+        own = {pod.key for pod in other.job.pods}
+        for root in other.job.groups:
+            if own.issuperset(pod.key for pod in case.state.bound_below(root.kind, root.key)):
+                groups = reversed(list(case.state.forest.tree(root).groups()))
+                edits += (DeleteObject(group.kind, group.key) for group in groups)
         if (workload := _open_workload(other)) is not None:
             edits.append(DeleteObject(KUEUE_WORKLOAD.name, workload.key))
     return tuple(edits)

@@ -2,11 +2,11 @@
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from itertools import accumulate, chain
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.counterfactuals.trials import fewest_enough
 from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import (
     POD_OBJECTS,
@@ -23,17 +23,15 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
 from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.wording import so_many
 from ganger.live.creation.missing_pods import spare_of
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.live.creation.wrong_amounts import wrong_amount
-from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.ownership import ownership_in
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.policies import RESOURCE_QUOTA
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.examined import examined
-from ganger.queries.why.checks.creation.quota_rivals import QuotaRivals, demands_of, rivals_of
+from ganger.queries.why.checks.creation.quota_rivals import demands_of
 from ganger.queries.why.checks.creation.quota_usage import QuotaUse, uses_of
 from ganger.queries.why.checks.creation.template_check import (
     CreationCheck,
@@ -42,10 +40,10 @@ from ganger.queries.why.checks.creation.template_check import (
     retried,
     to_create,
 )
+from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
 
 _CODE: Final = "creation.quotaExceeded"
 _OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
-_ENDLESS: Final = ("Deployment", "ReplicaSet", "StatefulSet", "DaemonSet", "LeaderWorkerSet", "RayCluster")
 
 
 class _QuotaGap(NamedTuple):
@@ -187,14 +185,34 @@ def _finding(
         agrees = any(
             gap.quota.name == refusal.name and gap.name in refusal.quantities("limited") for gap in gaps
         )
-    waits = tuple(_wait(case, gaps, uses, users))
-    rivals = rivals_of(case, quotas)
-    for_all = _gaps(case, demands, quotas, uses, of_parts, list(chain.from_iterable(rivals.demands)))
-    objection = Objection(tuple(clauses), (_raise(for_all, rivals), *waits))
-    finding = refused(case, _CODE, count, [objection], refusal, agrees=agrees)
-    finding = replace(finding, is_used_by_others=any(each.kind == "waitForJobs" for each in waits))
+    shares = {gap: _shares(gap, uses[gap.quota.name], users) for gap in gaps}
+    jobs = [
+        job
+        for job in dict.fromkeys(job for each in shares.values() for job, _ in each.most_common())
+        if job != case.ref
+    ]
+
+    def is_enough(ended: Collection[Ref]) -> bool:
+        return all(
+            gap.used - sum(share[job] for job in ended) + gap.needed <= gap.hard
+            for gap, share in shares.items()
+        )
+
+    counts_ended_pods = any(gap.name == POD_OBJECTS for gap in gaps)
+    finding = refused(
+        case, _CODE, count, [Objection(tuple(clauses), (_raise(gaps),))], refusal, agrees=agrees
+    )
+    finding = replace(
+        finding,
+        is_used_by_others=not counts_ended_pods and is_enough(jobs),
+        never=not (case.job.bound or ends_one_by_one(case)) and any(gap.needed > gap.hard for gap in gaps),
+    )
     if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
-        return _with_users(case, finding, {gap: _shares(gap, uses[gap.quota.name], users) for gap in gaps})
+        finding = examined(case, finding, jobs, is_enough) if finding.is_used_by_others else finding
+        in_the_way = (
+            () if finding.is_used_by_others is not False or not case.level else fewest_enough(jobs, is_enough)
+        )
+        return replace(finding, remedies=(*finding.remedies, *_removal(in_the_way, users)))
     leaving = ("Pods that are being deleted will free enough",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
 
@@ -205,35 +223,17 @@ def _gaps(
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     of_parts: Sequence[_QuotaGap],
-    earlier: Sequence[Demand] = (),
 ) -> list[_QuotaGap]:
-    """Where `demands` exceed a quota once the `earlier` demands are met, the scarcest resource first."""
+    """Where `demands` exceed a quota, the scarcest resource first."""
     gaps = list(of_parts)
     for quota, manifest in quotas.items():
-        used, needed = uses[quota].total() + needed_of(earlier, quota), needed_of(demands, quota)
+        used, needed = uses[quota].total(), needed_of(demands, quota)
         gaps += [
             _QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
             for name, hard in hard_of(manifest).items()
             if needed[name] and used[name] + needed[name] > hard
         ]
     return sorted(gaps, key=lambda gap: scarce_first(resource_of(gap.name)))
-
-
-def _with_users(case: Case, finding: Finding, shares: Mapping[_QuotaGap, Counter[Ref]]) -> Finding:
-    """`finding` with the jobs that keep the quota in vain."""
-
-    def is_enough(ended: Collection[Ref]) -> bool:
-        return all(
-            gap.used - sum(share[job] for job in ended) + gap.needed <= gap.hard
-            for gap, share in shares.items()
-        )
-
-    if not finding.is_used_by_others:
-        return finding
-    users = dict.fromkeys(job for share in shares.values() for job, _ in share.most_common())
-    return examined(
-        case, finding, [job for job in users if job != case.ref and job.kind not in _ENDLESS], is_enough
-    )
 
 
 def _reported(case: Case, refusal: CreationRefusal) -> Finding:
@@ -255,7 +255,7 @@ def _ref(case: Case, name: str) -> Ref:
 
 def _users(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     """The job of each Pod that a quota counts, by key. A Pod without an owner stands for itself."""
-    makers = Makers.of(case.cluster, case.manifests_at, case.forked_at)
+    makers = case.makers
     node_of = ownership_in(case.state, makers, case.ref.namespace).node_of
     users = {
         pod.key: node.line[-1].ref if (node := node_of.get(pod.subject)) else Ref.of(pod.subject)
@@ -283,7 +283,7 @@ def _used_by(case: Case, gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]
     return few_of(parts)
 
 
-def _raise(gaps: Sequence[_QuotaGap], rivals: QuotaRivals) -> Remedy:
+def _raise(gaps: Sequence[_QuotaGap]) -> Remedy:
     """All quotas must let a Pod pass, so all are raised, each to the least round figure that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:
@@ -295,14 +295,11 @@ def _raise(gaps: Sequence[_QuotaGap], rivals: QuotaRivals) -> Remedy:
         )
 
     steps = [(f"{gap.name} of ", gap.quota, f" to {raised[gap.quota][gap.name]}") for gap in gaps]
-    count = sum(any(needed_of(each, gap.quota.name)[gap.name] for gap in gaps) for each in rivals.demands)
-    covers = f", which also covers {so_many(count, 'other waiting job')}" if count else ""
-    covers += "; more jobs wait, and were not counted" if rivals.is_cut_off else ""
     only = gaps[0] if len(gaps) == 1 else None
     return Remedy(
         kind="raiseQuota",
-        phrase=("raise ", *joined(steps, " and "), covers),
-        edits=() if rivals.is_cut_off else tuple(map(edit, raised)),
+        phrase=("raise ", *joined(steps, " and ")),
+        edits=tuple(map(edit, raised)),
         subjects=tuple(quota.subject for quota in raised),
         before=only.text(only.hard) if only else None,
         after=only.enough if only else None,
@@ -310,28 +307,15 @@ def _raise(gaps: Sequence[_QuotaGap], rivals: QuotaRivals) -> Remedy:
     )
 
 
-def _wait(
-    case: Case, gaps: Sequence[_QuotaGap], uses: Mapping[str, QuotaUse], users: Mapping[str, Ref]
-) -> Iterator[Remedy]:
-    """The end of other jobs, the largest users first, if that frees enough."""
-    jobs: list[Ref] = []
-    for gap in gaps:
-        shares = _shares(gap, uses[gap.quota.name], users)
-        order = sorted(shares.keys() - {case.ref}, key=lambda job: (job not in jobs, -shares[job], job))
-        freed = accumulate(shares[job] for job in order)
-        last = next((n for n, amount in enumerate(freed) if gap.used - amount + gap.needed <= gap.hard), None)
-        if last is None:
-            return
-        jobs += [job for job in order[: last + 1] if job not in jobs]
-    named = few_of((job,) for job in jobs)
-    phrase = ("wait until ", *named, f" {'has' if len(jobs) == 1 else 'have'} ended")
-    is_forced = any(gap.name == POD_OBJECTS for gap in gaps) or any(job.kind in _ENDLESS for job in jobs)
-    yield Remedy(
-        kind="delete" if is_forced else "waitForJobs",
-        phrase=("remove the Pods of ", *named) if is_forced else phrase,
-        edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
-        subjects=tuple(job.subject for job in jobs),
-    )
+def _removal(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iterator[Remedy]:
+    """Yield the remedy to remove the Pods of `jobs`, which would keep their quota for ever."""
+    if jobs:
+        yield Remedy(
+            kind="delete",
+            phrase=("remove the Pods of ", *few_of((job,) for job in jobs)),
+            edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
+            subjects=tuple(job.subject for job in jobs),
+        )
 
 
 CHECK = QuotaExceeded()

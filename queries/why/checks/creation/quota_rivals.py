@@ -1,29 +1,19 @@
 """The other jobs that wait for the ResourceQuotas of a namespace.
 
-A ResourceQuota has no queue: the controller that retries first gets the quota. So a raise is only sure to
-help one job if it covers all jobs that wait.
+A ResourceQuota has no queue: the controller that retries first gets the quota.
 """
 
 from collections.abc import Mapping
 from dataclasses import replace
 from itertools import islice
-from typing import Final, NamedTuple
 
 from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import Demand, is_in_scope, usage_of
+from ganger.domain.findings.phrase import Ref
 from ganger.queries.lookup.jobs import all_jobs
+from ganger.queries.waiting.wait import MOST_LISTED
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.standstill import examines_others
 from ganger.queries.why.checks.creation.template_check import is_held_before, to_create
-
-MOST_RIVALS: Final = 500
-
-
-class QuotaRivals(NamedTuple):
-    """The `demands` of each job. With `is_cut_off`, more jobs lack Pods, and were not counted."""
-
-    demands: list[list[Demand]]
-    is_cut_off: bool = False
 
 
 def demands_of(case: Case, quotas: Mapping[str, Json]) -> list[Demand]:
@@ -37,13 +27,8 @@ def demands_of(case: Case, quotas: Mapping[str, Json]) -> list[Demand]:
     ]
 
 
-def rivals_of(case: Case, quotas: Mapping[str, Json]) -> QuotaRivals:
-    jobs = case.once(jobs_that_create_pods)
-    return QuotaRivals([demands_of(each, quotas) for each in jobs[:MOST_RIVALS]], len(jobs) > MOST_RIVALS)
-
-
-def jobs_that_create_pods(case: Case) -> list[Case]:
-    """The other jobs whose controllers try to create Pods now; at most one more than MOST_RIVALS."""
+def quota_rivals(case: Case) -> list[Ref]:
+    """Return the first other jobs of the namespace whose controllers try to create Pods now."""
     own = {part.ref for part in case.job.parts}
 
     def creates_pods(other: Case) -> bool:
@@ -51,6 +36,7 @@ def jobs_that_create_pods(case: Case) -> list[Case]:
             return False
         return not is_held_before(other, next(iter(to_create(other).refusals), None))
 
-    refs = all_jobs(case.cluster, case.state, case.ref.namespace) if examines_others(case) else ()
-    others = (replace(case, ref=ref, level=0) for ref in refs)
-    return list(islice(filter(creates_pods, others), MOST_RIVALS + 1))
+    others = (
+        replace(case, ref=ref, level=0) for ref in all_jobs(case.cluster, case.state, case.ref.namespace)
+    )
+    return [each.ref for each in islice(filter(creates_pods, others), MOST_LISTED)]

@@ -15,17 +15,15 @@ from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
+from ganger.domain.kube.ages import for_so_long
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import CPU
-from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import so_many
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.volcano import OVERCOMMIT
+from ganger.domain.quota.volcano import OVERCOMMIT, SHARE
 from ganger.live.advising.same_cause import causes_in
 from ganger.live.queues.gang_queues import GangQueueReader
 from ganger.live.read_kinds.declaration import ReadKind
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, examined
 from ganger.queries.why.checks.awaited.standstill import examines_others
@@ -142,23 +140,23 @@ class GangQueueCheck(Check):
                 (f"{used} in use, it needs {asked} more" if over.used else f"it needs {asked}",),
             ]
             remedies = list(self.remedies(case, tree, gang, over))
+            lacking = over.used + over.asked - over.limit
             if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
                 others.sort(key=lambda pair: -pair[1])
-                clauses.append(("used by ", *few_of(_holder(*each, over.resource) for each in others)))
-                lacking = over.used + over.asked - over.limit
+                clauses.append(
+                    ("used by ", *few_of(_holder(*each, over.resource, case.now) for each in others))
+                )
                 remedies[:0] = self._without_abandoned(others, lacking)
-                if lacking <= sum(amount for each, amount in others if not each.is_abandoned):
-                    wait = f"wait until other jobs free {amount_text(over.resource, lacking)} {over.resource}"
-                    remedies.insert(0, Remedy(kind="wait", phrase=(wait,)))
             found = Finding(
                 code=OVER_LIMIT,
                 status=Effect.BLOCKS,
                 summary=(f"{self.reader.system} keeps it waiting",),
                 clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
                 remedies=tuple(remedies),
-                is_used_by_others=any(each.kind == "wait" for each in remedies),
+                is_used_by_others=lacking <= sum(amount for each, amount in others if not each.is_abandoned),
+                never=over.asked > over.limit and over.rule not in (SHARE, OVERCOMMIT),
             )
-            yield _with_users(case, found, others, over.used + over.asked - over.limit)
+            yield _with_users(case, found, others, lacking)
 
     def _without_abandoned(self, holders: Sequence[tuple[QueuedGang, int]], lacking: int) -> Iterator[Remedy]:
         """Delete as few PodGroups without Pods as free what is `lacking`. These never end by themselves."""
@@ -207,31 +205,25 @@ def raise_of(kind: ReadKind, queue: str, path: tuple[str, ...], before: object, 
     )
 
 
-def covering(remedy: Remedy, ahead: Sequence[QueuedGang]) -> Remedy:
-    """`remedy`, which says that its amount includes the gangs `ahead`."""
-    covers = f", which also covers {so_many(len(ahead), 'job')} ahead of it"
-    return replace(remedy, phrase=(*remedy.phrase, covers)) if ahead else remedy
-
-
 def _with_users(
     case: Case, finding: Finding, holders: Sequence[tuple[QueuedGang, int]], lacking: int
 ) -> Finding:
-    """`finding` with the jobs that keep the quota in vain."""
+    """`finding` with the jobs to wait for, and those that keep the quota in vain."""
     if not (finding.is_used_by_others and examines_others(case)):
         return finding
     used: Counter[Ref] = Counter()
     for index, (gang, amount) in enumerate(holders):
         pod = gang.bound[0][0] if gang.bound else next(iter(gang.needed), None)
         if pod is not None and index < MOST_EXAMINED:  # the owner of a PodGroup may be only a part of a job
-            used[job_of(case.cluster, case.state, case.state.pods[pod])] += amount
+            used[case.job_of(case.state.pods[pod])] += amount
         elif not gang.is_abandoned:
             used[Ref.of(gang.job)] += amount
     return examined(case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking)
 
 
-def _holder(gang: QueuedGang, amount: int, resource: str) -> Phrase:
+def _holder(gang: QueuedGang, amount: int, resource: str, now: int) -> Phrase:
     idle = ", without Pods" if gang.is_abandoned else ""
-    return Ref.of(gang.job), f" ({amount_text(resource, amount)} since {rfc3339(gang.since)}{idle})"
+    return Ref.of(gang.job), f" ({amount_text(resource, amount)}{for_so_long(gang.since, now)}{idle})"
 
 
 def queue_ref(name: str) -> Ref:

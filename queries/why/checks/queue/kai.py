@@ -4,13 +4,12 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, with_requests_of
+from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
 from ganger.live.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.awaited.standstill import examines_others
-from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text, covering, queue_ref
+from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
 from ganger.queries.why.checks.queue.kai_reclaim import NO_RECLAIM, Reclaim
 
 
@@ -48,15 +47,8 @@ class KaiQueueCheck(GangQueueCheck):
 
     def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
         reclaim = Reclaim(case, tree, gang)
-        ahead = [
-            each
-            for each in (tree.ahead_of(gang, over.queue) if examines_others(case) else ())
-            if each.step.get(over.resource) and not (over.rule == QUOTA and each.preemptible)
-        ]
-        alike = (each for each in kai_overruns(tree, with_requests_of(gang, ahead)) if each.rule == over.rule)
-        yield covering(
-            reclaim.raising(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike]), ahead
-        )
+        alike = (each for each in kai_overruns(tree, gang) if each.rule == over.rule)
+        yield reclaim.raising(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike])
         yield from reclaim.smaller()
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"

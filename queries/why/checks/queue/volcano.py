@@ -11,7 +11,7 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, with_requests_of
+from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.volcano import (
     CAPABILITY,
     CLUSTER,
@@ -22,13 +22,11 @@ from ganger.domain.quota.volcano import (
     borrowers,
     capability_overruns,
     cluster_overruns,
-    enqueued_first,
     once_enqueued,
     overcommit_overruns,
     share_overruns,
     uses_capacity,
     volcano_overruns,
-    waiting_ahead,
 )
 from ganger.live.queues.volcano import VOLCANO_QUEUES
 from ganger.queries.why.case.case import Case
@@ -37,7 +35,6 @@ from ganger.queries.why.checks.awaited.standstill import examines_others
 from ganger.queries.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
-    covering,
     queue_ref,
     raise_for_all,
     raise_of,
@@ -56,7 +53,7 @@ class VolcanoQueueCheck(GangQueueCheck):
         if uses_capacity(tree):
             yield from self.not_a_leaf(tree, gang)
         if case.original is not None:  # no Volcano has run on a copy
-            gang = with_requests_of(_as_submitted_again(case, gang), enqueued_first(tree, gang))
+            gang = _as_submitted_again(case, gang)
         overruns = volcano_overruns(tree, gang)
         if not overruns and (over := _beyond_cluster(case, tree, gang)) is not None:
             is_small = over.asked > over.limit
@@ -108,11 +105,9 @@ class VolcanoQueueCheck(GangQueueCheck):
         return (f"{most}, its share by spec.weight", *((" beside ", *names) if names else ()))
 
     def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
-        ahead = waiting_ahead(tree, gang, over.queue) if examines_others(case) else []
-        with_ahead = with_requests_of(gang, ahead)
         if over.rule == CAPABILITY:
-            overruns = capability_overruns(tree, with_ahead) if examines_others(case) else [over]
-            yield covering(raise_for_all(list(map(_raised, overruns))), ahead)
+            overruns = capability_overruns(tree, gang) if examines_others(case) else [over]
+            yield raise_for_all(list(map(_raised, overruns)))
         elif over.rule == GUARANTEES:
             yield Remedy(kind="raiseQuota", phrase=("lower spec.guarantee of ", *_guaranteed(tree, over)))
         elif over.rule not in (CLUSTER, OVERCOMMIT):

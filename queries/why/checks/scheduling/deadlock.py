@@ -42,7 +42,7 @@ class Deadlock(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         job = case.job
         if case.ref.kind == "Pod" and job.pending and case.shared is None and case.forked_at is None:
-            job = replace(case, ref=job_of(case.cluster, case.state, job.pending[0])).job
+            job = replace(case, ref=case.job_of(job.pending[0])).job
         if not _is_half_started(job) or _can_complete(FreeRoom(case.state), job):
             return
         own = {pod.key for pod in job.pods}

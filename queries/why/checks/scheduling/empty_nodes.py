@@ -6,10 +6,16 @@ selectors only. So too few places prove that the job cannot fit, while an attemp
 
 from collections.abc import Iterable, Sequence
 
+from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.findings.harm import SMALLER
+from ganger.domain.findings.phrase import Phrase
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
+from ganger.domain.state.asks import demand_of, fewest_lacking
 from ganger.domain.state.gpu.minimum import needed_members
+from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.jobs.view import JobView
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.pod_faults import pods_needed
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
@@ -18,7 +24,7 @@ from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
     """Whether too few of `pods` have a place for the minimum of their `group`; without one, for any Pod."""
     if group is None or group.kind != POD_GROUP or group.parent is not None:
-        return _lacks_places(state, pods, 1, ())
+        return _lacks_places(state, pods, 1, ()) or bool(too_large_for_domains(state, pods, group))
     bound = [state.pods[key] for key in state.members_of(group.key).bound]
     key = group.topology_key
     if state.policy is not None:
@@ -28,6 +34,56 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
         if _lacks_places(state, own, len(own), bound):
             return True
     return _lacks_places(state, pods, max(group.min_count - len(bound), 1), bound, key)
+
+
+def too_large_for_domains(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
+    """Return why the tree of `group` never fits: a part of it exceeds each topology domain. Else nothing."""
+    root = None if group is None else state.forest.chain(group.kind, group.key).root
+    if root is None or state.has_claims(pods):
+        return ()
+    room = FreeRoom(state, is_empty=True)
+
+    def obstacle(tree: Tree) -> Phrase:
+        part, needed = tree.group, fewest_lacking(state, tree)
+        obstacles = list(filter(None, map(obstacle, tree.children)))
+        if len(tree.children) - len(obstacles) < part.min_count and obstacles:
+            return obstacles[0]
+        if part.topology_key is None or state.has_bound(part):
+            return ()
+        leaves = set(state.leaves_of(part.kind, part.key))
+        own = [pod for pod in pods if pod.group in leaves]
+        if not 0 < (most := room.places_in_one_domain(own, part.topology_key)) < min(needed, len(own)):
+            return ()
+        who, domain = "it" if part is root else f"{part.kind} {part.name}", kind_of_domain(part.topology_key)
+        return (f"{who} needs room for {needed} Pods in one {domain}; the largest {domain} holds {most}",)
+
+    return obstacle(state.forest.tree(root))
+
+
+def to_fit_nodes(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
+    """Return the kinds of remedy for `job`, if a waiting Pod exceeds the largest node, or the job all nodes.
+
+    Selectors, taints and topology do not count: they are other faults. Nor does a resource that no node has.
+    """
+    if any(pod.spec.entries or state.served_by_devices(pod.spec) for pod in pods):  # no count covers devices
+        own = {pod.key for pod in job.pods}
+        others = (pod for pod in state.pods.values() if pod.node and not pod.terminal and pod.key not in own)
+        return (
+            frozenset()
+            if any(pod.spec.entries or state.served_by_devices(pod.spec) for pod in others)
+            else SMALLER
+        )
+    totals, room = state.nodes.totals(), FreeRoom(state, is_empty=True, on_all_nodes=True)
+    shapes = {pod.spec.shape: pod for pod in pods}
+    if not pods or not all(totals.get(name) for shape in shapes for name, amount in shape.requests if amount):
+        return frozenset()
+    if not all(room.places([pod]) for pod in shapes.values()):
+        return SMALLER
+    entity = state.entity_of(pods[0])
+    demand = None if entity is None else demand_of(state, entity)
+    if room.places([*job.bound, *pods]) >= len(job.bound) + (len(pods) if demand is None else demand.needed):
+        return frozenset()
+    return SMALLER - {"lowerRequest"} if job.bound else SMALLER  # the Pods that run keep their requests
 
 
 def ends_one_by_one(case: Case) -> bool:

@@ -12,7 +12,6 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.live.read_kinds.events import kept_events
 from ganger.live.reporters.kai import EVICT
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kai_gangs import kai_gangs, last_start
 from ganger.queries.why.checks.check import Check
@@ -61,7 +60,7 @@ def _for_whom(case: Case, eviction: dict[str, str]) -> Phrase:
         return ()
     gang = Ref("PodGroup", eviction.get("namespace", ""), eviction["name"])
     group = case.state.groups.get(gang.key) or case.state.composites.get(gang.key)
-    return (" for ", gang if group is None else job_of(case.cluster, case.state, group))
+    return (" for ", gang if group is None else case.job_of(group))
 
 
 CHECK = KaiEviction()

@@ -17,7 +17,11 @@ from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.queries.why.checks.awaited.node_users import with_node_users
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.scheduling.avoided_nodes import waits_for_avoided_nodes
-from ganger.queries.why.checks.scheduling.empty_nodes import never_fits, never_fits_whole
+from ganger.queries.why.checks.scheduling.empty_nodes import (
+    never_fits,
+    never_fits_whole,
+    too_large_for_domains,
+)
 from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.checks.scheduling.kept_off import is_kept_off
@@ -64,6 +68,8 @@ class NoRoom(Check):
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
             clauses = (*clauses, (f"{system.system} has admitted it{_to_flavors(case)}",))
         never = never_fits(case.state, unit.pods, unit.group) or never_fits_whole(case)
+        if never and (too_large := too_large_for_domains(case.state, unit.pods, unit.group)):
+            clauses = (*clauses[:1], too_large, *clauses[1:])
         found = Finding(
             code=f"scheduling.{code}",
             status=status,

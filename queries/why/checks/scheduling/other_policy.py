@@ -1,4 +1,4 @@
-"""Whether the policy `gpu` would have helped a job that ganger refuses under `kube-scheduler`.
+"""Whether the policy `gpu` would have left room for a job that ganger refuses under `kube-scheduler`.
 
 It is about the past, so no copy of the cluster can test it.
 """
@@ -7,12 +7,10 @@ from bisect import bisect_left, insort
 from collections.abc import Iterator
 
 from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.waiting.contention import Contention, contention_of, overtakers, started
+from ganger.domain.explaining.waiting.contention import Contention, contention_of, started
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.harm import USE_POLICY
-from ganger.domain.kube.ages import duration
 from ganger.domain.kube.gpu_names import is_gpu
-from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import POD_GROUP
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit
 
@@ -26,17 +24,9 @@ def if_policy_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
         return
     if state.has_claims(unit.pods) or (contention := contention_of(state, entity)) is None:
         return
-    if not is_gpu(contention.resource):
-        return
-    after = GpuPolicy().hold_after_us or 0
-    later = (each for each in overtakers(state, contention) if each.priority <= entity.priority)
-    if _fits_if_packed(unit, contention):
+    if is_gpu(contention.resource) and _fits_if_packed(unit, contention):
         why = "with small Pods packed, the free GPUs would be enough"
-    elif any(each.started > contention.since + after for each in later):
-        why = f"later jobs could not overtake it after {duration(after)}"
-    else:
-        return
-    yield Remedy(kind=USE_POLICY, phrase=(f"use --policy gpu: {why}",))
+        yield Remedy(kind=USE_POLICY, phrase=(f"use --policy gpu: {why}",))
 
 
 def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:

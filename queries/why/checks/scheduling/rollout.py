@@ -21,7 +21,6 @@ from ganger.domain.state.objects import Pod
 from ganger.live.jobs.owners import TEMPLATE_HASH
 from ganger.live.jobs.reader import JobPart, RollingUpdate
 from ganger.live.jobs.readers.apps import revision_of
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.job_gpus import loss_of
 from ganger.queries.why.case.scheduling_unit import Standing
@@ -94,7 +93,7 @@ class Rollout(Check):
 def _stalled(case: Case) -> _Stalled | None:
     """The rolling update of the Deployment, or of that of the Pod, if it may remove no more old Pods."""
     if case.ref.kind == "Pod" and case.job.pending and TEMPLATE_HASH in dict(case.job.pending[0].labels):
-        case = dataclasses.replace(case, ref=job_of(case.cluster, case.state, case.job.pending[0]))
+        case = dataclasses.replace(case, ref=case.job_of(case.job.pending[0]))
     job = case.job
     facts = job.parts[0].facts if job.parts else None
     if facts is None or (limits := facts.rolling) is None or not (job.pending or job.missing):

@@ -12,7 +12,6 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import Pod
 from ganger.live.jobs.reader import JobFacts, is_active
-from ganger.queries.lookup.jobs import job_of
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.standstill import leftovers_of
 from ganger.queries.why.checks.check import Check
@@ -30,7 +29,7 @@ class EndedLeader(Check):
             return
         whole = case
         if case.ref.kind == POD.name and case.state.read_objects and not runs(case, active[0]):
-            whole = replace(case, ref=job_of(case.cluster, case.state, active[0]))
+            whole = replace(case, ref=case.job_of(active[0]))
         if (facts := whole.job.parts[0].facts if whole.job.parts else None) is None:
             return
         if whole is case and facts.has_ended:

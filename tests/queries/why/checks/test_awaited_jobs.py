@@ -78,7 +78,7 @@ def test_a_job_at_a_standstill_is_not_waited_for(waiting, other, words, command)
     ids=["it runs", "it is under way", "its object was not saved", "it has just ended"],
 )
 def test_a_job_that_may_end_is_waited_for(other):
-    assert waits(asked([*behind_quota(), *other], after=5)) == ["wait until Job old has ended"]
+    assert waits(asked([*behind_quota(), *other], after=5)) == ["wait for the end of Job old"]
 
 
 @pytest.mark.parametrize(("restarts", "is_waited_for"), [(6, True), (7, False)])
@@ -124,12 +124,12 @@ def test_a_tenant_does_not_learn_why_a_job_of_another_namespace_cannot_start():
     assert "secret" not in repr((told.findings, told.would_help))
 
 
-def test_a_raised_resource_quota_covers_the_other_jobs_that_try():
+def test_the_other_jobs_that_try_can_take_a_raised_resource_quota():
     others = [batch_job("rival", parallelism=3), batch_job("paused", suspend=True)]
     told = asked([*behind_quota(), *holder(), *others])
-    assert [(each.after, each.proved) for each in told.would_help if each.kind == "raiseQuota"] == [
-        ("5", True)
-    ]
+    assert [
+        (each.after, each.proved, each.rivals) for each in told.would_help if each.kind == "raiseQuota"
+    ] == [("2", True, ("Job/team/rival",))]
 
 
 def without_job(objects, name):

@@ -64,13 +64,14 @@ def test_without_the_queues_a_remedy_is_neither_tested_nor_refuted():
     assert {(each.proved, each.remains) for each in told.would_help} == {(False, "")}
 
 
-def test_new_nodes_cover_an_earlier_gang_without_pods():
+def test_an_earlier_gang_without_pods_can_take_new_nodes():
     gangs = [*gang("old", 64, "Running", nodeName="n"), *gang("first", 64), *gang("train", 64)]
     told = answer([NODE, queue(), *gangs], TRAIN, forks=40)
-    assert proved(told)["addNodes"].change == "add 2 nodes like n"
+    nodes = proved(told)["addNodes"]
+    assert (nodes.change, nodes.rivals) == ("add a node like n", ("Job/team/first",))
 
 
-def test_a_raised_capability_covers_the_gangs_ahead():
+def test_the_gangs_ahead_can_take_a_raised_capability():
     gangs = [
         *gang("old", 8, "Running", nodeName="n"),
         *gang("first", 4),
@@ -78,7 +79,9 @@ def test_a_raised_capability_covers_the_gangs_ahead():
         *gang("train", 2),
     ]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
-    assert proved(told)["raiseQuota"].after == "14"
+    raised = proved(told)["raiseQuota"]
+    assert (raised.after, raised.rivals) == ("10", ("Job/team/first",))
+    assert told.would_help[0].change == "wait for the end of Job old; it is 2nd in line"
 
 
 def test_a_gang_in_the_queue_that_fits_no_node_is_not_waited_for():
@@ -88,11 +91,12 @@ def test_a_gang_in_the_queue_that_fits_no_node_is_not_waited_for():
     assert [each.kind for each in told.would_help] == ["raiseQuota", "repairOtherJob", "delete"]
 
 
-def test_a_raised_limit_of_kai_covers_the_gangs_ahead():
+def test_the_gangs_ahead_can_take_a_raised_limit_of_kai():
     api = "scheduling.run.ai/v2"
     objects = [NODE, thing("Queue", "a", api=api, namespace="", spec={"resources": {"cpu": {"limit": 1000}}})]
     for name in ("first", "train"):
         member = thing("Pod", f"{name}-0", spec=spec_of({"cpu": "2"}, schedulerName="kai-scheduler"))
         member["metadata"]["annotations"] = {"pod-group-name": name}
         objects += (member, thing("PodGroup", name, api=f"{api}alpha2", spec={"minMember": 1, "queue": "a"}))
-    assert proved(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"].after == "4000"
+    raised = proved(answer(objects, "PodGroup/team/train", forks=20))["raiseQuota"]
+    assert (raised.after, raised.rivals) == ("2000", ("PodGroup/team/first",))

@@ -1,6 +1,7 @@
 """The stage controller, and how a job is asked about: by name, by exit code, and over HTTP."""
 
 import json
+import re
 
 import pytest
 
@@ -193,5 +194,5 @@ def test_a_server_is_asked_about_a_job(tmp_path, capsys):
         for each in pods:
             server.client.post("/api/v1/namespaces/default/pods", json=each).raise_for_status()
         assert run(["why", "job/second", "--deadline", "0", "--server", server.url], "ganger") == 1
-        assert capsys.readouterr().out.startswith("Job default/second has not started")
+        assert re.match("Job default/second (has not started|cannot start)", capsys.readouterr().out)
         assert run(["why", "job/third", "--server", server.url], "ganger") == 2

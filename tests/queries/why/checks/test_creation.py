@@ -96,11 +96,11 @@ def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
         "2 of its 4 Pods cannot be created",
         "ResourceQuota cap allows 8 nvidia.com/gpu, and all are in use:",
         "4 by this job, 4 by Job eval",
+        "wait for the end of Job eval",
         "raise requests.nvidia.com/gpu of ResourceQuota cap to 12",
-        "wait until Job eval has ended",
     ]
     patch = '{"spec":{"hard":{"requests.nvidia.com/gpu":"12"}}}'
-    assert finding.remedies[0].commands == (
+    assert finding.remedies[1].commands == (
         f"kubectl patch resourcequota cap --type=merge -p '{patch}' -n team",
     )
 

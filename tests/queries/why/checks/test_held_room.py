@@ -56,6 +56,7 @@ def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
     cluster = holding().submit(job("small", 1))
     told = ask(cluster, "Pod/small", level=3, budget=SearchBudget(200))
     assert told.findings[0].text == (
+        "it waits its turn, behind 1 job; "
         "it cannot use reserved nodes: n[0-1] are reserved for PodGroup big, which has waited 13h; "
         "it could start now if its deadline were 2026-01-02T02:00:00Z or earlier"
     )
@@ -65,7 +66,7 @@ def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
     assert "the whole cluster has 0 free" in told.proof_by
     assert {"addNodes", "raisePriority"} <= {each.kind for each in told.would_help if each.proved}
     stored = in_log(cluster, EventLog(sqlite_store, "events"))
-    assert because(stored, "Pod/default/small", cluster.now) == told.findings[0].text
+    assert because(stored, "Pod/default/small", cluster.now) == told.findings[0].text.partition("; ")[2]
 
 
 def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
@@ -151,11 +152,12 @@ def test_a_leader_says_what_its_followers_lack(ask):
     told = ask(cluster, "PodGroup/g", level=3, budget=SearchBudget(200))
     assert told.findings[0].clauses == (
         "0/1 racks fit: 1 Insufficient nvidia.com/gpu (best: r0, 22 free, 24 needed)",
+        "nvidia.com/gpu is used by Pod a (1), Pod b (1)",
         "this counts 2 Pods to be created once the leader has a node",
     )
     assert (told.outlook, told.proof_by) == ("waiting", None)
     changes = {each.kind: each.change for each in told.would_help}
-    assert changes["addNodes"] == "add 2 nodes like n0"
+    assert changes["addNodes"] == "add 2 nodes like n0 to rack r0"
     assert "lowerMinimum" not in changes
 
 
@@ -176,11 +178,13 @@ def test_the_policy_gpu_is_advised_if_packing_would_leave_room(ask, policy, gpus
     assert (f"{line} (not tested)" in render_why(told).plain) is helps
 
 
-@pytest.mark.parametrize(("hours", "helps"), [(11, False), (13, True)])
-def test_the_policy_gpu_is_advised_if_later_jobs_still_overtake(ask, hours, helps):
-    cluster = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job("a", 1), job("big", 8))
-    told = ask(cluster.run(hours * 3600).submit(job("later", 1)).run(7200), "Pod/big")
-    assert advised(told) == [("use --policy gpu: later jobs could not overtake it after 12h", False)] * helps
+@pytest.mark.parametrize(("policy", "first"), [("kube-scheduler", "usePolicyGpu"), ("gpu", "waitForJobs")])
+def test_what_stops_later_jobs_from_overtaking_comes_before_waiting(ask, policy, first):
+    cluster = GpuCluster(*nodes(1), policy=policy).submit(job("a", 1), job("big", 8))
+    assert ask(cluster.run(60), "Pod/big").would_help[0].kind == "waitForJobs"
+    told = ask(cluster.submit(job("later", 1)).run(60), "Pod/big")
+    assert told.findings[0].summary == "it waits, and 1 later job overtook it; it does not fit"
+    assert told.would_help[0].kind == first
 
 
 _STEPS = st.tuples(

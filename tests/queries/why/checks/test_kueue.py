@@ -73,7 +73,8 @@ def test_an_unknown_policy_is_not_judged():
 
 def test_the_headline_has_the_cause():
     assert (
-        answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary == "its queue lacks quota"
+        answer(objects_of("own-queue-full"), "Job/n02/train").findings[0].summary
+        == "it waits its turn, first in line; its queue lacks quota"
     )
 
 
@@ -135,10 +136,7 @@ def test_the_jobs_ahead_are_those_that_kueue_would_admit_first():
         metadata = {"name": name, "namespace": "n02", "uid": name, "creationTimestamp": created}
         objects.append({**own, "metadata": metadata, "spec": own["spec"] | spec})
     clauses = answer(objects, "Job/n02/train").findings[0].clauses
-    assert (
-        clauses[1]
-        == "2 jobs ahead of it in the queue need 16 nvidia.com/gpu: Workload urgent, Workload older"
-    )
+    assert clauses[1] == "2 jobs are ahead of it: Workload urgent, Workload older"
 
 
 @pytest.mark.parametrize("is_admitted", [False, True])
@@ -166,7 +164,7 @@ def add_earlier_workload(objects, name, count=None):
     objects.append(own | {"metadata": metadata, "spec": own["spec"] | {"podSets": sets}, "status": status})
 
 
-def test_a_raise_leaves_out_the_jobs_ahead_that_are_too_large_to_take_it():
+def test_a_raise_is_for_the_job_alone():
     def raised(*counts):
         objects = objects_of("own-queue-full")
         for number, count in enumerate(counts):
@@ -174,7 +172,7 @@ def test_a_raise_leaves_out_the_jobs_ahead_that_are_too_large_to_take_it():
         told = answer(objects, "Job/n02/train", forks=50)
         return next(each.change for each in told.would_help if each.proved and "raiseQuota" in each.kind)
 
-    assert raised(50, None, 50) == raised(None)
+    assert raised(50, None, 50) == raised()
 
 
 def test_the_amounts_name_their_resource_if_several_resources_lack():
@@ -196,7 +194,7 @@ def test_a_wait_for_a_topology_domain_names_the_jobs_ahead_and_the_users():
     user["spec"] = spec_of({"nvidia.com/gpu": "1"}) | {"nodeName": node["metadata"]["name"]}
     main = answer([*objects, batch_job("user"), user], f"Job/{namespace}/train").findings[0]
     assert main.code == "queue.topology"
-    assert re.search(r"1 job ahead of it in the queue needs .*: Workload first", main.text)
+    assert "1 job is ahead of it: Workload first" in main.text
     assert "nvidia.com/gpu is used by Job team/user (1)" in main.text
 
 

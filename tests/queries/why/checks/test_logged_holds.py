@@ -157,9 +157,11 @@ def test_a_redacted_log_has_the_holds_without_names(stored, sqlite_store):
     assert replay(StoredLog(shared.log)).same
 
 
-def test_a_trial_lets_a_gang_hold_that_was_not_tried_yet(stored):
+def test_a_trial_tries_no_other_gang_but_keeps_its_hold(stored):
     memory = GpuCluster(*nodes(2), holdAfter="0s", holdFactor=0, order="oldest").submit(job("a", 1))
     memory.apply([*job("big", 8, 2), *job("small", 1)])
     trial = Trial(stored(memory), memory.state, memory.now)
-    assert trial.run(Goal("Pod", "default/small", 0, False), SearchBudget(50)) is None
-    assert trial.state.gpu.holds == memory.run(0).state.gpu.holds != {}
+    goal = Goal("Pod", "default/small", 0, False)
+    assert trial.run(goal, SearchBudget(50)) == ()
+    assert memory.run(0).state.gpu.holds != {}
+    assert Trial(trial.cluster, memory.state, memory.now).run(goal, SearchBudget(50)) is None

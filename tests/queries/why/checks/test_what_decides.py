@@ -153,8 +153,10 @@ def test_half_created_jobs_block_each_other_in_a_quota(kind, sizes, hard, victim
 def test_the_resource_that_forbids_a_reclaim_is_named_and_raised():
     main = findings_with_tests(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr")[0]
     assert "must borrow cpu: it needs 16 cpu, and the nominalQuota is 8" in words(main.sentence)
-    assert "from 8 to 16 cpu" in words(main.remedies[0].phrase)
-    assert main.remedies[0].proved
+    wait, raised, *_ = answer(saved("kueue-reclaim-needs-cpu"), "Job/lab/asr", forks=100).would_help
+    assert wait.kind == "waitForJobs"
+    assert "from 8 to 16 cpu" in raised.change
+    assert (raised.proved, raised.level) == (True, 1)
 
 
 @pytest.mark.parametrize("quota", ["100", "13"], ids=["with quota", "quota is in use too"])

@@ -1,20 +1,19 @@
-"""A job that lacks only capacity or quota gets a tested remedy that stops no Pod, however many jobs wait."""
+"""The advice on busy clusters: simulated ones, and a day under a real Kueue. See also the properties."""
 
 import csv
 from contextlib import closing
 
 import pytest
-from hypothesis import example, given, seed
-from hypothesis import strategies as st
 
 from ganger.cli.main import run
 from ganger.cli.text.short_answer import USUAL_LINES
-from ganger.domain.counterfactuals import more_nodes
 from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.queries.why.question import why_job
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.question import advised, why, why_job
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import configuration
@@ -22,10 +21,10 @@ from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.commands.cli_world import Ganger
-from support.objects.busy_clusters import BusyCluster, busy_clusters
+from support.objects.busy_clusters import BusyCluster
 from support.paths import TESTS
-from support.questions.asking import answer, case_of
-from support.questions.helping import help_for, starts
+from support.questions.asking import answer
+from support.questions.helping import starts
 from support.running.binding_world import BindingWorld
 from support.running.live_cluster import Live
 from support.stores.empty_store import open_new_store
@@ -36,31 +35,15 @@ DAY = TESTS / "saved_clusters" / "day"
 
 def harmless(told):
     """The tested remedies that leave this job and all other jobs as they are."""
-    kinds = {"addNodes", "raiseQuota", "raiseQuota+addNodes", "waitForRetry"}
+    kinds = {"waitForJobs", "addNodes", "raiseQuota", "raiseQuota+addNodes", "waitForRetry"}
     return [e for e in told.would_help if e.proved and e.kind in kinds and not (e.evicts or e.loses)]
-
-
-@seed(1)
-@given(busy_clusters(), st.integers(0, 1000))
-@example(BusyCluster(1, waiting=200, kueue=False), -1)
-@example(BusyCluster(2, waiting=200, kueue=True), -1)
-@example(BusyCluster(50, waiting=12), -1)  # the jobs ahead in a StrictFIFO queue can take several flavors
-def test_each_waiting_job_gets_a_tested_remedy_that_stops_no_pod(cluster, index):
-    with case_of(cluster.objects, cluster.waiting[index % len(cluster.waiting)].subject) as case:
-        assert harmless(why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(None)))
 
 
 @pytest.mark.parametrize("policy", ["kube-scheduler", "gpu"])
 @pytest.mark.parametrize("number", sample(range(4), every=4))
-def test_where_ganger_schedules_the_new_nodes_start_the_job(number, policy, tmp_path):
-    """The worker schedules all rivals, also those that the search has only counted."""
-    busy = BusyCluster(number, waiting=(60, 12)[number % 2], kueue=False)
-    job = busy.waiting[-1]
-    goal = (
-        ("PodGroup", f"{job.team}/{job.name}")
-        if job.is_gang
-        else ("Pod", f"{job.team}/{job.name}-{job.pods - 1}")
-    )
+def test_where_ganger_schedules_new_nodes_without_rivals_start_the_job(number, policy, tmp_path):
+    """The worker schedules all rivals, which the answer has only counted."""
+    busy = BusyCluster(number, waiting=(1, 3)[number % 2], kueue=False)
     with closing(open_new_store(tmp_path / "log.db")) as store:
         live = Live(store)
         settings = configuration(ganger={"policy": policy})
@@ -68,12 +51,14 @@ def test_where_ganger_schedules_the_new_nodes_start_the_job(number, policy, tmp_
         live.apply(*(as_asked(each) | {"status": each["status"]} for each in busy.of_kind("Node")))
         live.apply(*(as_asked(each) for each in busy.objects if each["kind"] not in ("Job", "Node"))).settle()
         assert (live.cluster.state.policy is not None) == (policy == "gpu")
-        found = help_for(
-            live.cluster, live.cluster.state.copy(), *goal, now=live.clock.now(), budget=SearchBudget(2000)
-        )
-        (nodes,) = (each for each in found.changes if each.kind == "addNodes")
-        assert not nodes.evicts
-        assert starts(live.cluster, live.clock, *goal, nodes)
+        for name in list(live.cluster.state.queue.entities):
+            case = Case(live.cluster, live.cluster.state.copy(), live.clock.now(), Ref.of(name))
+            remedies = advised(case, SearchBudget(2000)).remedies
+            (nodes,) = (each for each in remedies if each.kind == "addNodes")
+            if not nodes.rivals:
+                assert starts(live.cluster, live.clock, case.ref.kind, case.ref.key, nodes)
+                return
+    pytest.fail("each job has rivals, so nothing was tested")
 
 
 def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_path):
@@ -82,23 +67,9 @@ def test_the_pods_of_another_scheduler_are_rivals_where_ganger_schedules(tmp_pat
         for name, scheduler in (("running", "ganger"), ("wanted", "ganger"), ("other", "default-scheduler")):
             world.add_pod(name, {"schedulerName": scheduler})
             world.run()
-        found = help_for(
-            world.cluster,
-            world.state.copy(),
-            "Pod",
-            "ns/wanted",
-            now=world.clock.now(),
-            budget=SearchBudget(),
-        )
-    assert (found.changes[0].kind, found.changes[0].after) == ("addNodes", "2")
-
-
-def test_more_nodes_than_a_trial_may_add_are_counted_and_not_called_tested(monkeypatch):
-    monkeypatch.setattr(more_nodes, "_MOST_TESTED", 3)
-    cluster = BusyCluster(1, waiting=60, kueue=False)
-    told = answer(cluster.objects, cluster.waiting[-1].subject, forks=50)
+        told = why(world.cluster, POD, "ns/wanted", budget=SearchBudget())
     (nodes,) = (each for each in told.would_help if each.kind == "addNodes")
-    assert (nodes.change.partition("; ")[2], nodes.proved) == ("ganger does not try more than 3", False)
+    assert (nodes.for_job, nodes.rivals) == (1, ("Pod/ns/other",))
 
 
 @pytest.mark.parametrize("number", sample(range(8), every=3))
@@ -142,9 +113,11 @@ def test_each_long_wait_under_a_real_kueue_gets_a_remedy_in_its_middle(recorded_
 
 def test_quota_and_nodes_are_one_remedy(recorded_day):
     told = why_job(recorded_day, Ref.of("Job/speech/j136"), position=3677, budget=SearchBudget(None))
-    assert told.findings[0].summary == "it waits its turn; its queue lacks quota"
-    assert told.would_help[0].proved
-    assert told.would_help[0].change.endswith("from 24 to 38 nvidia.com/gpu, and add 2 nodes like gpu-0")
+    assert told.findings[0].summary == "it waits, and 7 later jobs overtook it; its queue lacks quota"
+    strict, wait, more, *_ = told.would_help
+    assert strict.change.startswith("set queueingStrategy of ClusterQueue speech to StrictFIFO")
+    assert (wait.kind, wait.proved, more.proved) == ("waitForJobs", True, True)
+    assert more.change.endswith("nvidia.com/gpu, and add 2 nodes like gpu-0")
 
 
 def test_quota_that_has_just_become_free_is_no_dispute_with_kueue(recorded_day):
@@ -163,5 +136,5 @@ def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
 
 def test_a_search_that_ends_before_the_first_raise_names_quota_and_nodes_as_not_tried():
     told = answer(BusyCluster(1, waiting=8, kueue=True).objects, "Job/vision/j009", forks=1)
-    assert not harmless(told)
+    assert [each.kind for each in harmless(told)] == ["waitForJobs"]
     assert "more quota with more nodes" in told.would_help_not_tried

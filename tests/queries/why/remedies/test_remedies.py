@@ -7,8 +7,8 @@ import pytest
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
-from ganger.domain.findings.finding import Loss, Remedy
-from ganger.domain.findings.harm import least_harm_first
+from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
+from ganger.domain.findings.harm import SMALLER, ranked_remedies
 from ganger.domain.findings.phrase import Audience
 from ganger.queries.why.answer.shown_remedies import helpful_changes
 from ganger.queries.why.case.edit_commands import commands_for
@@ -211,31 +211,57 @@ def test_a_new_template_must_fit_all_replicas_of_a_rollout(tmp_path, nodes, is_e
         assert lower.change.endswith("then delete its Pods that wait")
 
 
-def test_remedies_are_ordered_by_harm():
-    def remedy(kind, *lost, proved=True):
-        loses = [Loss(subject="Job/a/b", gpus=gpus, pods=pods, run_seconds=run) for gpus, pods, run in lost]
-        return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses))
+def remedy(kind, *lost, proved=True, **fields):
+    loses = [Loss(subject="Job/a/b", gpus=gpus, pods=pods, run_seconds=run) for gpus, pods, run in lost]
+    return Remedy(kind=kind, phrase=(), proved=proved, loses=tuple(loses), **fields)
 
+
+def ranked(remedies, code="creation.limitRange", fitting=frozenset()):
+    finding = Finding(code=code, status=Effect.BLOCKS, summary=(), clauses=(), remedies=tuple(remedies))
+    return ranked_remedies([finding], fitting)
+
+
+def test_remedies_are_ordered_by_harm():
     ordered = [
+        remedy("delete", (8, 8, 900), stops_no_work=True),
         remedy("correctValue"),
+        remedy("usePolicyGpu", proved=False, stops_overtaking=True),
+        remedy("waitForJobs"),
+        remedy("raiseQuota", (8, 1, 900), is_exact_repair=True),
         remedy("uncordon"),
         remedy("uncordon+addNodes"),
         remedy("addNodes", proved=False),
         remedy("useQueue"),
         remedy("lowerMinimum"),
-        remedy("deletePolicy"),
         remedy("lowerRequest"),
         remedy("resubmit", proved=False),
+        remedy("deletePolicy"),
+        remedy("raiseQuota", (4, 4, 900)),
         remedy("raisePriority", (1, 1, 0)),
         remedy("delete", (4, 4, 10)),
-        remedy("raiseQuota", (4, 4, 900)),
         remedy("delete", (8, 1, 0)),
     ]
-    backwards = ordered[::-1]
-    assert sorted(backwards, key=least_harm_first) == ordered
+    assert ranked(ordered[::-1]) == ordered
 
 
-def test_a_remedy_says_who_else_gains_or_loses(tmp_path):
+def test_the_default_answer_leaves_out_what_no_colleague_would_say():
+    def shown(*remedies, **options):
+        return [
+            each.kind for each in ranked(remedies, "scheduling.resources", **options) if not each.is_detail
+        ]
+
+    nodes, smaller, rival = remedy("addNodes"), remedy("lowerRequest"), ("Job/a/rival",)
+    not_enough, in_vain = remedy("uncordon", remains=("x",)), remedy("delete", (1, 1, 0), rivals=rival)
+    assert shown(smaller, not_enough, in_vain, nodes) == ["addNodes"]
+    assert shown(nodes, smaller, fitting=SMALLER) == ["lowerRequest", "addNodes"]
+    assert shown(not_enough, in_vain) == ["uncordon"]
+    assert shown(nodes, remedy("delete", (1, 1, 0), rivals=rival, stops_no_work=True)) == [
+        "delete",
+        "addNodes",
+    ]
+
+
+def test_a_remedy_says_who_else_loses(tmp_path):
     others = pod_of("rival", 0, "a", "other"), pod_of("eval", 0, namespace="other")
     with case_of(tmp_path, node("a"), job(ONE_GPU, 1), pod_of("train", 0), *others) as case:
         deletion = Remedy(kind="delete", phrase=(), edits=(DeleteObject("Pod", "other/rival-0"),))
@@ -243,8 +269,7 @@ def test_a_remedy_says_who_else_gains_or_loses(tmp_path):
         (shown,) = helpful_changes(remedies, Audience("team"))
         (hidden,) = helpful_changes(remedies, Audience("team", lambda subject: "/other/" not in subject))
     assert [(each.subject, each.pods, each.gpus) for each in shown.loses] == [("Job/other/rival", 1, 1)]
-    assert shown.gains == ("Job/other/eval",)
-    assert shown.others == "stops 1 Pod with 1 GPU; may help Job other/eval"
+    assert shown.others == "stops 1 Pod with 1 GPU"
     assert (hidden.loses, hidden.gains, hidden.others) == ((), (), "stops 1 Pod")
 
 

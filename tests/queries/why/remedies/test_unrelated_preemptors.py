@@ -4,10 +4,11 @@ import pytest
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.queries.why.remedies.help_search import help_on, preempting_others
+from ganger.queries.why.remedies.help_search import preempting_others
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
+from support.questions.helping import changes_on
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed
 
@@ -61,7 +62,7 @@ def test_no_change_is_said_to_stop_the_victims_of_another_job(tmp_path):
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         trial = Trial(cluster, cluster.state, cluster.state.at)
         trial = trial.assume(cluster.state.observed.handed_to(("ganger",), evicts_others=False))
-        changes = help_on(trial, "Pod", "default/own", SearchBudget(200)).changes
+        changes = changes_on(trial, "Pod", "default/own", SearchBudget(200)).changes
     evicts = {each.kind: each.evicts for each in changes}
     assert evicts["delete"] == ()
     assert not any("default/far" in each for each in evicts.values())

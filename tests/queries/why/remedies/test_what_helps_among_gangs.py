@@ -1,4 +1,4 @@
-"""What would help where other gangs wait too: held to brute force, and on a busy cluster."""
+"""What would help a gang alone, where other gangs wait too: held to brute force, and on a busy cluster."""
 
 from itertools import combinations, count
 
@@ -7,16 +7,16 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.counterfactuals.cordons import remove_cordon
+from ganger.domain.counterfactuals.deletions import remove_others
 from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.trials import Prover, TrialResult
+from ganger.domain.counterfactuals.trials import fewest_enough, least_enough
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, PutObject
-from ganger.domain.findings.finding import Remedy
-from ganger.queries.why.remedies.help_search import help_on
 from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from support.objects.build import group, node, pod
+from support.questions.helping import changes_on
 from support.running.binding_world import BindingWorld
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
@@ -44,7 +44,7 @@ def trial_after(store, *batches):
 
 
 def offered(trial, **options):
-    found = help_on(trial, *WANTED, SearchBudget(), **options)
+    found = changes_on(trial, *WANTED, SearchBudget(), **options)
     assert not found.cut_off
     return {each.kind: each for each in found.changes}
 
@@ -105,18 +105,19 @@ def test_each_kind_that_helps_is_offered_and_none_smaller_helps(store, uses, riv
         assert fewest_that_help(trial, found["delete"].edits) == len(found["delete"].edits)
 
 
-@given(st.lists(st.sampled_from(["helps", "contested"]), max_size=12), st.integers(0, 4), st.integers(0, 16))
-def test_the_least_number_is_found_among_contested_ones(rest, too_small, guess):
-    results = ["too small"] * too_small + rest
+@given(st.integers(0, 20), st.integers(1, 24), st.integers(0, 24))
+def test_the_least_number_is_found_from_any_guess(most, needed, guess):
+    assert least_enough(most, lambda number: number >= needed, guess) == (needed if needed <= most else None)
 
-    def fork(edits):
-        result = results[len(edits) - 1]
-        return TrialResult(result == "helps", contested=result == "contested")
 
-    found = Prover(fork).least(
-        len(results), lambda n: Remedy(kind="", phrase=(), edits=(None,) * n), guess=guess
-    )
-    assert (found and found[0]) == (results.index("helps") + 1 if "helps" in results else None)
+@given(st.lists(st.integers(1, 8), max_size=20), st.integers(1, 60), st.integers(0, 20))
+def test_none_of_the_fewest_items_could_be_left_out(sizes, needed, guess):
+    def is_enough(chosen):
+        return sum(sizes[each] for each in chosen) >= needed
+
+    kept = fewest_enough(range(len(sizes)), is_enough, guess)
+    assert is_enough(kept) == (sum(sizes) >= needed)
+    assert not any(is_enough(set(kept) - {each}) for each in kept)
 
 
 def daemon(name, on, **spec):
@@ -166,34 +167,25 @@ def test_a_selector_that_a_queue_adds_is_not_removed(store, selector, is_offered
     assert ("dropConstraint" in offered(trial, imposed={("pool", "a"), ("zone", "z")})) is is_offered
 
 
-def behind_a_line(store, length, *others):
-    full = [node(f"n{n}", gpu=8, labels={"rack": f"r{n}"}) for n in range(8)]
-    full += [pod(f"busy{n}", gpu=8, node=f"n{n}") for n in range(8)]
-    line = [
-        each
-        for n in range(length)
-        for each in gang(f"rival{n}", 2, nodeSelector={"rack": "r9"} if others else {})
-    ]
-    return trial_after(store, [*full, *others], line, gang("wanted", 2))
-
-
-def test_nodes_for_a_long_line_are_counted_with_few_trials(store, monkeypatch):
-    trial = behind_a_line(store, 70)
+def test_a_long_line_changes_no_remedy_and_costs_no_trial(store, monkeypatch):
+    full = [each for n in range(8) for each in (node(f"n{n}", gpu=8), pod(f"busy{n}", gpu=8, node=f"n{n}"))]
+    line = [each for n in range(70) for each in gang(f"rival{n}", 2)]
+    trial = trial_after(store, full, line, gang("wanted", 2))
     forks, fork = [], Trial.fork
     monkeypatch.setattr(Trial, "fork", lambda self: forks.append(self) or fork(self))
     found = offered(trial)
-    assert (list(found), found["addNodes"].after) == (["addNodes", "raisePriority"], "142")
-    assert len(forks) <= 12
+    assert (list(found), found["addNodes"].after) == (["addNodes", "delete", "raisePriority"], "2")
+    assert len(forks) <= 16
 
 
-def test_new_nodes_are_offered_for_a_short_line_and_the_job(store):
-    assert offered(behind_a_line(store, 9))["addNodes"].after == "20"
-
-
-def test_nodes_that_a_long_line_cannot_use_are_still_offered(store):
-    theirs = node("a", gpu=8, labels={"rack": "r9"}), pod("busy", gpu=8, node="a")
-    found = offered(behind_a_line(store, 70, *theirs))["addNodes"]
-    assert (found.after, found.subjects) == ("2", ("Node/n0",))
+def test_the_jobs_to_delete_are_counted_and_not_tried_one_by_one(store, monkeypatch):
+    full = [node(f"n{n}", gpu=8) for n in range(10)]
+    full += [pod(f"busy{n}", gpu=1, node=f"n{n // 8}") for n in range(80)]
+    trial = trial_after(store, full, gang("wanted", 75, gpu=1))
+    forks, fork = [], Trial.fork
+    monkeypatch.setattr(Trial, "fork", lambda self: forks.append(self) or fork(self))
+    assert len(offered(trial, only=[remove_others])["delete"].subjects) == 75
+    assert len(forks) <= 4
 
 
 def test_a_gang_by_labels_is_offered_a_priority_where_ganger_schedules(store):
@@ -202,5 +194,5 @@ def test_a_gang_by_labels_is_offered_a_priority_where_ganger_schedules(store):
         world.add_gang(name, 2)
         world.run()
     trial = Trial(world.cluster, world.state.copy(), world.clock.now())
-    found = help_on(trial, "PodGroup", "ns/wanted", SearchBudget()).changes
+    found = changes_on(trial, "PodGroup", "ns/wanted", SearchBudget()).changes
     assert {each.kind for each in found} == {"addNodes", "delete", "raisePriority"}

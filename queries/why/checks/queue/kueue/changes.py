@@ -1,19 +1,18 @@
 """Remedies that edit the objects of Kueue, or the job, each with its kubectl command."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from functools import partial
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.commands import kubectl_patch, kubectl_replace, kubectl_set
-from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
+from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.kinds import POD
+from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode
+from ganger.domain.quota.objects import Pair, QuotaNode
 from ganger.live.jobs.reader import FieldPath
 from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.live.queues.kueue.reading import QUEUE_LABEL
@@ -96,21 +95,6 @@ def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair
         return remedy
     command = kubectl_replace(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
     return replace(remedy, commands=(command,))
-
-
-def waiting_for(queued: QueuedWorkload, workloads: Sequence[KueueWorkload]) -> Remedy:
-    """Wait until `workloads` have ended. On the copy, they and their Pods are gone."""
-    edits: list[Edit] = []
-    for each in workloads:
-        edits += (DeleteObject(POD.name, pod.key) for pod in queued.queues.pods_of(each.key))
-        edits.append(DeleteObject(KUEUE_WORKLOAD.name, each.key))
-    jobs = [queued.job_of(each.key) for each in workloads]
-    return Remedy(
-        kind="waitForJobs",
-        phrase=("wait for the end of ", *few_of((job,) for job in jobs)),
-        edits=tuple(edits),
-        subjects=tuple(job.subject for job in jobs),
-    )
 
 
 def other_queues(queued: QueuedWorkload) -> Iterator[Remedy]:

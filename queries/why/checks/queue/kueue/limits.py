@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.ages import for_so_long
 from ganger.domain.kube.readable_amounts import readable, scarce_first
-from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
@@ -19,7 +19,6 @@ from ganger.queries.why.checks.awaited.kueue_users import with_quota_users
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.changes import raising
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
-from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
 from ganger.queries.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
 
 _NAMED_HOLDERS: Final = 3
@@ -47,16 +46,15 @@ class QueueLimitsCheck(Check):
         clauses = [*_earlier_pod_sets(queued, failed)]
         for grade in sorted(failed, key=lambda each: each.out in _UNWANTED):
             clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
-        # A list of all jobs would sort the queue for each. Behind a strict head, QueueTurnCheck counts them.
-        if queued.wants_remedies and not found.ahead:
-            clauses[1:1] = jobs_ahead(queued, queue)  # a short answer cuts the last clauses
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
         clauses += filter(None, (_shared_why_kept(queued, queue, each) for each in rules))
         remedies = list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
             clauses[:0] = _why_no_reclaim(queued, queue, borrowed)
             if queued.wants_remedies:
-                remedies.insert(0, raising(queued, queue.node, "nominalQuota", borrowed))
+                remedies.insert(
+                    0, replace(raising(queued, queue.node, "nominalQuota", borrowed), is_exact_repair=True)
+                )
         short_flavors = list(filter(None, map(shortages, failed)))
         found_short = kueue_finding(
             queued,
@@ -220,7 +218,8 @@ def _holders(
 def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: str) -> Phrase:
     held = holder.reservation
     assert held is not None
-    text = f" uses {readable(pair.resource, held.usage[pair])}{unit} (since {rfc3339(held.since_us)})"
+    text = f" uses {readable(pair.resource, held.usage[pair])}{unit}"
+    text += for_so_long(held.since_us, queued.case.now)
     pods = [pod for pod in queued.queues.pods_of(holder.key) if not pod.terminal]
     if holder.evicted:
         text += ", and is being evicted"

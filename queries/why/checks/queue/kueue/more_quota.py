@@ -1,21 +1,17 @@
 """What may give a Workload its quota, the smallest change first. The runner tests each."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from typing import Final
+from collections.abc import Iterator, Sequence
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
-from ganger.domain.quota.enough_quota import enough_quota, lacking_quota
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
 from ganger.domain.quota.tree import QuotaTree
 from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.live.read_kinds.objects import object_of
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.queue.kueue import changes
-
-_MOST_FLAVORS: Final = 4
 
 
 def shortages(grade: FlavorGrade) -> list[ResourceGrade]:
@@ -27,11 +23,10 @@ def quota_remedies(
 ) -> Iterator[Remedy]:
     failed = queued.failed_grades
     short = [each for grade in failed if (each := shortages(grade))]
-    if ends := [jobs for one in short if (jobs := _must_end(queued, queue, one))]:
-        yield changes.waiting_for(queued, min(ends, key=len))
     yield from _other_flavor(queued, queue, failed)
+    is_too_large = all(any(each.request > each.most for each in one) for one in short)
     for one in short:
-        yield from _raised(queued, queue, one)
+        yield from _raised(queued, queue, one, is_too_large=is_too_large)
     yield from (changes.policy(queue.name, *each) for each in dict.fromkeys(_policies(queued, queue, rules)))
     yield from changes.other_queues(queued)
     if any(each.rule == "priority" for each in rules):
@@ -41,31 +36,24 @@ def quota_remedies(
     yield from _fewer_pods(queued, short)
 
 
-def _must_end(
-    queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[ResourceGrade]
-) -> list[KueueWorkload]:
-    """The first holders whose end frees enough; none if it is too large anyway."""
-    if any(each.request > each.most for each in short):
-        return []
-    tree, gone = queued.tree, list[KueueWorkload]()
-    for each in short:
-        for holder in queued.holders(each):
-            if tree.free(queue.node, each.pair) >= each.request:
-                break
-            tree.remove(holder)
-            gone.append(holder)
-    for holder in gone:
-        tree.add(holder)
-    return gone
+def _raised(
+    queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[ResourceGrade], *, is_too_large: bool
+) -> Iterator[Remedy]:
+    """Raise the borrowingLimit that binds, or else the quota of its queue.
 
-
-def _raised(queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[ResourceGrade]) -> Iterator[Remedy]:
-    """Raise the borrowingLimit that binds, or else the quota of its queue."""
+    For a job that exceeds its whole quota, that becomes large enough for the job. What others use now is no
+    reason for a lasting figure.
+    """
     tree, lacking = queued.tree, dict[Pair, int]()
     limits: dict[QuotaNode, dict[Pair, int]] = defaultdict(dict)
     for each in short:
         limit = tree.limit(queue.node, each.pair)
-        lacking[each.pair] = lacking_quota(tree, queue, each.pair, _request_of_job(queued, queue, each))
+        request = _request_of_job(queued, queue, each)
+        if is_too_large and request <= each.most:
+            continue
+        lacking[each.pair] = (
+            request - each.most if is_too_large else _lacking_quota(tree, queue, each.pair, request)
+        )
         if limit.field == "borrowingLimit":
             limits[limit.node][each.pair] = lacking[each.pair]
     for node, more in limits.items():
@@ -75,15 +63,13 @@ def _raised(queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[Resourc
         yield changes.raising(queued, queue.node, "nominalQuota", lacking)
 
 
-def raises_for_backlog(queued: QueuedWorkload, spend: Callable[[], None]) -> Iterator[list[Remedy]]:
-    """For each flavor that the job could get: the raises that admit it, although other jobs wait too."""
-    if (queue := queued.queue) is None or queued.admission.stops:
-        return
-    grades = [each for each in queued.failed_grades or queued.admission.grades if each.out is None]
-    tree, own = QuotaTree(queued.with_own), [queued.workload, *queued.siblings]
-    for flavor in list(dict.fromkeys(each.flavor for each in grades))[:_MOST_FLAVORS]:
-        if (more := enough_quota(tree, queue, own, [flavor], spend)) is not None:
-            yield [changes.raising(queued, queue.node, "nominalQuota", more)] if more else []
+def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: Pair, request: int) -> int:
+    """By how much the limit that binds must rise for `request`. The usage can exceed a lowered limit."""
+    if request <= (free := tree.free(queue.node, pair)):
+        return 0
+    limit = tree.limit(queue.node, pair)
+    beyond = tree.borrowed(limit.node, pair) - (limit.amount if limit.field == "borrowingLimit" else 0)
+    return request - free + max(0, beyond)
 
 
 def _request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
@@ -152,6 +138,8 @@ def _fewer_pods(queued: QueuedWorkload, short: Sequence[Sequence[ResourceGrade]]
     if queued.top is None or len(sets := queued.workload.pod_sets) != 1 or not short:
         return
     count = sets[0].count
-    most = max(min(count * each.free // each.request for each in one) for one in short)
+    most = max(min(count * each.most // each.request for each in one) for one in short)
+    if most >= count:  # it is not too large for the whole quota, so only what is free now can be a reason
+        most = max(min(count * each.free // each.request for each in one) for one in short)
     if (remedy := fewer_pods(queued.case, by=count - most)) is not None:
         yield remedy

@@ -16,7 +16,6 @@ from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
-from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
 
 
 class QueueTopologyCheck(Check):
@@ -97,10 +96,8 @@ def _lacks_room(queued: QueuedWorkload) -> Finding:
         clauses += closed
         remedies += reopening
     clauses = clauses or [("its pod sets do not fit together into the topology of their flavors",)]
-    if queued.wants_remedies and queued.queue is not None:
-        clauses += jobs_ahead(queued, queued.queue)
-        if required := [each for each in sets.values() if each.required_topology]:
-            remedies.append(_preferring(queued, required))
+    if queued.wants_remedies and (required := [each for each in sets.values() if each.required_topology]):
+        remedies.append(_preferring(queued, required))
     return kueue_finding(queued, "topology", clauses, remedies, is_used_by_others=True)
 
 

@@ -10,7 +10,6 @@ from ganger.queries.why.checks.awaited.examined import behind
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.changes import other_queues, policy
 from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
-from ganger.queries.why.checks.queue.kueue.jobs_ahead import jobs_ahead
 
 _NAMED = 3
 
@@ -30,7 +29,6 @@ class QueueTurnCheck(Check):
             clauses: list[Phrase] = [
                 (queued.job_of(ahead), f" is ahead of it in ClusterQueue {name}"),
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
-                *(jobs_ahead(queued, queued.queue, at_least=2) if queued.wants_remedies else ()),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
             found = kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=True)

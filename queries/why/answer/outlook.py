@@ -1,0 +1,254 @@
+"""The outlook in the first line: the job waits its turn, later jobs overtake it, or it cannot start.
+
+A job waits only if it fits once the jobs that can end have ended. A search for those jobs decides that.
+Without a search, as in the list of all jobs, a count does.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.protected_pods import is_of_system
+from ganger.domain.explaining.waiting.contention import started
+from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
+from ganger.domain.findings.harm import USE_POLICY
+from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Private, Ref, few_of
+from ganger.domain.kube.ages import duration, for_so_long
+from ganger.domain.kube.policy import GpuPolicy
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import number_of, ordinal, so_many
+from ganger.domain.state.deadlines import latest_end
+from ganger.domain.state.objects import Pod
+from ganger.live.advising.unread_objects import unread_nodes
+from ganger.queries.waiting.wait import Wait, wait_of
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.ending_jobs import (
+    Waiting,
+    fits_when_jobs_end,
+    lasting_cause,
+    may_only_wait,
+    pod_ends,
+    running_job_of,
+)
+from ganger.queries.why.checks.awaited.line import Line, line_of, own_job, scarcest_resource
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+
+
+def with_outlook(
+    case: Case, findings: Sequence[Finding], waiting: Waiting = Waiting.NOT_TESTED
+) -> list[Finding]:
+    """Return `findings`, whose headline gives the outlook."""
+    found = [_with_never(case, each, findings) for each in findings]
+    if may_only_wait(found):
+        found = _with_turn(case, found, waiting)
+    if found and found[0].is_used_by_others is False and _is_open(found):
+        found[0] = replace(found[0], is_used_by_others=None)
+    return found
+
+
+def _is_open(findings: Sequence[Finding]) -> bool:
+    """Return True if the headline is disputed, or if at its stage something is unknown or under way."""
+    beside = (each for each in findings if each.stage is findings[0].stage and not each.is_about_unread)
+    return findings[0].agrees is False or any(
+        each.status is Effect.UNKNOWN or (each.status is Effect.WAITS and not each.is_used_by_others)
+        for each in beside
+    )
+
+
+def _with_turn(case: Case, found: list[Finding], waiting: Waiting) -> list[Finding]:
+    main, is_single = found[0], case.level > 0 and case.shared is None
+    if waiting is not Waiting.HELPS and (lasting := lasting_cause(found)) is not None:
+        if _may_get_room(case, lasting, found):
+            return found
+        summary = (*main.summary, "; after that, ", *lasting.summary)
+        return _without_waiting(replace(main, summary=summary), found)
+    can_wait = {Waiting.HELPS: True, Waiting.IN_VAIN: False}.get(waiting)
+    if waiting is Waiting.NOT_TESTED and (can_wait := case.once(fits_when_jobs_end)) is not False:
+        can_wait = (all(map(_passes_in_time, found)) and (can_wait or _is_proposed(found))) or None
+    if is_single:
+        main = main.with_early_clauses(_users(case, main, only_lasting=can_wait is False))
+    if can_wait is False and not _may_get_room(case, main, found):
+        summary = (*main.summary, ", even after all jobs that can end have ended")
+        return _without_waiting(replace(main, summary=summary), found)
+    if not can_wait:
+        return [main, *found[1:]]
+    if not is_single:
+        return [replace(main, summary=("it waits its turn; ", *main.summary)), *found[1:]]
+    return [_in_line(case, main), *found[1:]]
+
+
+def _with_never(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
+    if finding.never and finding.agrees is not False and not _may_get_room(case, finding, findings):
+        return replace(finding, summary=(*finding.summary, ", even if all other jobs end"))
+    return finding
+
+
+def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
+    """Whether there may be more room than on the nodes that were read."""
+    if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
+        return False
+    from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+
+    placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
+    if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
+        return True
+    state = case.state
+    lacks_nodes = state.remembered(
+        unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state))
+    )
+    return lacks_nodes or bool(scale_up_answers(case))
+
+
+def _passes_in_time(finding: Finding) -> bool:
+    if finding.needs_change:
+        return finding.is_shortage or bool(finding.results_from)
+    return finding.status is not Effect.UNKNOWN or finding.is_about_unread
+
+
+def _is_proposed(findings: Sequence[Finding]) -> bool:
+    return any(each.kind == WAIT_FOR_JOBS for each in findings[0].remedies)
+
+
+def _without_waiting(main: Finding, findings: Sequence[Finding]) -> list[Finding]:
+    """Return `findings` with `main` as the headline of a job for which waiting is in vain."""
+    every = (replace(main, is_used_by_others=False), *findings[1:])
+    return [replace(e, remedies=tuple(one for one in e.remedies if one.kind != WAIT_FOR_JOBS)) for e in every]
+
+
+# The line
+
+
+def _in_line(case: Case, main: Finding) -> Finding:
+    """Return `main` with the job's place in line, and with the remedy to wait."""
+    line, overtakers = line_of(case, main), _overtakers(case, main)
+    ahead = () if line is None else line.ahead
+    if len(ahead) > (main.code in (*BEHIND_CODES, "scheduling.heldForAnother")):  # these name one job already
+        count = f"{so_many(len(ahead), 'job')} {number_of(len(ahead), 'is', 'are')} ahead of it: "
+        main = main.with_early_clauses([(count, *few_of((job,) for job in ahead))])
+    others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
+    wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
+    remedies = [_with_place(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line), *others]
+    if overtakers and (stop := _against_overtaking(case, main)) is not None:
+        remedies = [stop, *(each for each in remedies if each.kind != USE_POLICY)]
+    cause = () if ahead and main.code == "queue.behindAnother" else ("; ", *main.summary)
+    return replace(main, summary=(_turn(line, overtakers), *cause), remedies=tuple(remedies))
+
+
+def _turn(line: Line | None, overtakers: str) -> str:
+    behind = f"behind {so_many(len(line.ahead), 'job')}" if line and line.ahead else ""
+    if overtakers:
+        return f"it waits{behind and f' {behind}'}, and {overtakers} overtook it"
+    if line is None or behind:
+        return f"it waits its turn{behind and f', {behind}'}"
+    return f"it waits its turn, first {f'of {len(line.behind) + 1} jobs' if line.behind else 'in line'}"
+
+
+def _with_place(case: Case, wait: Remedy, line: Line | None) -> Remedy:
+    """The time is certain only if no other job is ahead, and each job to wait for has a time limit."""
+    if line is not None and line.ahead:
+        words = wait.phrase or ("wait for the jobs ahead",)
+        return replace(wait, phrase=(*words, f"; it is {ordinal(len(line.ahead) + 1)} in line"))
+    words = wait.phrase or ("wait until running jobs end",)
+    keys = (edit.key for edit in wait.edits if isinstance(edit, DeleteObject) and edit.kind == "Pod")
+    pods = [pod for key in keys if (pod := case.state.pods.get(key)) and not pod.terminal]
+    if line is None or not wait.proved or (end := latest_end(case.state, pods, case.now)) is None:
+        return replace(wait, phrase=words)
+    limit = f"; by the time limits, the room is free within {duration(max(end - case.now, SECOND))}"
+    return replace(wait, phrase=(*words, limit), free_by=end)
+
+
+def wait_in(case: Case) -> Wait:
+    """Return the wait of the job's Pod or group, with those that have overtaken it."""
+    return Wait() if case.record is None else wait_of(case.cluster, case.state, case.record)
+
+
+def _overtakers(case: Case, main: Finding) -> str:
+    """Return `3 later jobs` for the jobs that started first without a higher priority, or an empty text."""
+    queued, least = queued_workload(case), ""
+    if queued is not None and main.stage is Stage.QUEUE:
+        from ganger.domain.quota.objects import total_request
+
+        own, resource = queued.workload, scarcest_resource(queued) or ""
+        count = sum(
+            each.created_us > own.created_us and each.priority <= own.priority
+            for each in queued.objects.workloads.values()
+            if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
+            if total_request(each.pod_sets, resource)
+        )
+    else:
+        wait, entity = case.once(wait_in), None if case.unit is None else case.unit.entity
+        count = sum(entity is not None and each.priority <= entity.priority for each in wait.overtaken_by)
+        count += wait.more_overtakers
+        least = "at least " if wait.overtakers_cut_off else ""
+    return f"{least}{so_many(count, 'later job')}" if count else ""
+
+
+def _against_overtaking(case: Case, main: Finding) -> Remedy | None:
+    """Return what would stop later jobs from starting first. Only a log shows that this goes on."""
+    state, queued = case.state, queued_workload(case)
+    if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
+        return None
+    if queued is not None and main.stage is Stage.QUEUE:
+        from ganger.queries.why.checks.queue.kueue.changes import policy
+
+        if queued.queue is None or queued.queue.queueing_strategy == "StrictFIFO":
+            return None
+        strict = policy(queued.queue.name, "queueingStrategy", "StrictFIFO")
+        words = (*strict.phrase, ", so that no later job is admitted first")
+        return replace(strict, phrase=words, edits=(), stops_overtaking=True)
+    schedulers = {pod.spec.scheduler for pod in case.job.pending}
+    is_own = case.unit is not None and case.unit.is_logged
+    if (is_own and state.policy is not None) or not (is_own or schedulers == {DEFAULT_SCHEDULER}):
+        return None
+    how = "use --policy gpu" if is_own else "use ganger schedule --policy gpu"
+    words = (f"{how}, which reserves nodes for a job after {duration(GpuPolicy().hold_after_us or 0)}",)
+    return Remedy(kind=USE_POLICY, phrase=words, stops_overtaking=True)
+
+
+# The users
+
+
+def _users(case: Case, main: Finding, *, only_lasting: bool) -> Iterator[Phrase]:
+    """Yield the clause on the jobs that use what this job lacks on its nodes, the largest first."""
+    resource, nodes = _lacking_on_nodes(case, main)
+    own, used = {pod.key for pod in case.job.pods}, dict[Ref, list[Pod]]()
+    for pod in case.state.pods.values() if resource else ():
+        is_user = pod.node in nodes and not pod.terminal and pod.spec.shape.requested(resource)
+        if (
+            is_user
+            and pod.key not in own
+            and not is_of_system(pod)
+            and not (only_lasting and pod_ends(case, pod))
+        ):
+            used.setdefault(running_job_of(case, pod), []).append(pod)
+    used.pop(own_job(case), None)
+    amounts = Counter(
+        {job: sum(pod.spec.shape.requested(resource) for pod in pods) for job, pods in used.items()}
+    )
+    largest = sorted(amounts, key=lambda job: (-amounts[job], job))
+
+    def user(job: Ref) -> Phrase:
+        age = "" if only_lasting else for_so_long(min(map(started, used[job])), case.now)
+        return job, Private(job, f" ({readable(resource, amounts[job])}{age})", "")
+
+    if largest:
+        who = few_of(user(job) if place < MOST_SHOWN else () for place, job in enumerate(largest))
+        end = number_of(len(largest), ", which does not end", ", which do not end") if only_lasting else ""
+        yield f"{resource} is used by ", *who, end
+
+
+def _lacking_on_nodes(case: Case, main: Finding) -> tuple[str, set[str]]:
+    """Return the resource that the job lacks, and the nodes that count. The users of a quota are known."""
+    if main.code == "queue.topology" and (queued := queued_workload(case)) is not None:
+        chosen = (each.flavor for each in queued.admission.grades if each.chosen)
+        nodes = {node.name for flavor in chosen for node in queued.queues.nodes_of(flavor)}
+        return scarcest_resource(queued) or "", nodes
+    asking = (pod for pod in case.job.pending if main.resource and pod.spec.shape.requested(main.resource))
+    if main.stage is not Stage.SCHEDULING or (pod := next(asking, None)) is None:
+        return "", set()
+    return main.resource or "", set(FreeRoom(case.state).nodes_for(pod))

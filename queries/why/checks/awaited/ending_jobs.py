@@ -1,0 +1,227 @@
+"""Which jobs end by themselves, and whether a waiting job fits once they have ended."""
+
+import enum
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Final
+
+from ganger.domain.counterfactuals.rivals import needs_only_resources
+from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.findings.finding import BEHIND_CODES, QUOTA_CODES, Effect, Finding, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
+from ganger.domain.state.asks import demand_of
+from ganger.domain.state.deadlines import longest_run
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.refused import Demand
+from ganger.live.jobs.ownership import ownership_in
+from ganger.live.jobs.registry import READERS
+from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.standstill import standstill_of
+from ganger.queries.why.checks.pod_faults import pods_needed
+from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.worker.object_views import record_of
+
+if TYPE_CHECKING:
+    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+
+
+_OF_TURNS: Final = frozenset(
+    (
+        *(f"scheduling.{cause}" for cause in (*CauseKind, "room", "roomByPreemption", "heldForAnother")),
+        *QUOTA_CODES,
+        *BEHIND_CODES,
+        "queue.topology",
+        "queue.noReclaim",
+    )
+)
+"""The causes that pass when other jobs end or start. Other causes pass with time, such as a closed node."""
+
+
+class Waiting(enum.Enum):
+    """What a search says about waiting for the end of other jobs."""
+
+    HELPS = enum.auto()
+    IN_VAIN = enum.auto()
+    UNKNOWN = enum.auto()
+    """No jobs were found whose end is enough, but it is not proved that there are none."""
+    NOT_TESTED = enum.auto()
+    """Only a count can tell: see `fits_when_jobs_end`."""
+
+
+def pod_ends(case: Case, pod: Pod) -> bool:
+    """Return True if `pod` ends some day: by the kind of its job, its restartPolicy or a deadline."""
+    by_kind = case.once_for_all(_ends_by_kind).get(pod.key)
+    ends = ends_by_itself(pod) if by_kind is None else by_kind or pod.deletion is not None
+    return ends or longest_run(case.state, pod) is not None
+
+
+def _ends_by_kind(case: Case) -> dict[str, bool]:
+    """By the key of a Pod, whether it ends, if a kind above it decides that. The highest such kind does."""
+    state, ends = case.state, dict[str, bool]()
+    for reader in sorted(
+        (each for each in READERS if each.ends is not None), key=lambda each: bool(each.ends)
+    ):
+        for key in state.read_objects.get(reader.declared.name, ()):
+            ref = Ref.of(f"{reader.declared.kind.name}/{key}")
+            job = ownership_in(state, case.makers, ref.namespace).jobs.get(ref)
+            records = (record for part in (job.below() if job else ()) for record in part.records)
+            ends |= {each.key: bool(reader.ends) for each in records if isinstance(each, Pod)}
+    return ends
+
+
+def running_job_of(case: Case, pod: Pod) -> Ref:
+    """Return the job whose end frees `pod`. Of a CronJob, that is one run.
+
+    A Pod stands for itself if another system has made a group for it alone, as KAI does.
+    """
+    job = case.job_of(pod)
+    if job.kind == POD_GROUP and case.state.groups[job.key].foreign and len(case.about(job).job.pods) == 1:
+        return Ref.of(pod.subject)
+    if job.kind != "CronJob":
+        return job
+    *_, run, _ = ownership_in(case.state, case.makers, pod.namespace).node_of[pod.subject].line
+    return run.ref
+
+
+def can_end(case: Case, ref: Ref) -> bool:
+    """Return True if the job `ref` runs and will end. A half-started or stalled job does not."""
+    if ref.kind in SCHEDULED_KINDS and record_of(case.state, ref.kind, ref.key) is None:
+        return False
+    other = case.about(ref)
+    pods_end = all(pod_ends(case, pod) for pod in other.job.bound)
+    return pods_end and not lacks_pods(other) and standstill_of(case, ref) is None
+
+
+def lacks_pods(case: Case) -> bool:
+    """Return True if the job does no work until more of its Pods have nodes."""
+    job = case.job
+    is_short = bool(job.pending) and len(job.bound) < (pods_needed(job) or 0)
+    return is_short and not (job.bound and makes_room_for_itself(case))
+
+
+def may_only_wait(findings: Sequence[Finding]) -> bool:
+    """Return True if the job lacks what other jobs use, and nothing is under way for it."""
+    is_under_way = any(each.status is Effect.WAITS and not each.is_used_by_others for each in findings)
+    return (
+        bool(findings)
+        and findings[0].code in _OF_TURNS
+        and findings[0].is_blocking
+        and findings[0].is_shortage
+        and not is_under_way
+    )
+
+
+def lasting_cause(findings: Sequence[Finding]) -> Finding | None:
+    """Return a cause behind the headline which the end of other jobs does not remove."""
+    for each in findings[1:]:
+        is_own = each.stage not in (findings[0].stage, Stage.SCHEDULING) and not each.results_from
+        is_lasting = each.never or (is_own and each.is_used_by_others is False)
+        if is_lasting and each.needs_change and each.agrees is not False:
+            return each
+    return None
+
+
+def fits_when_jobs_end(case: Case) -> bool | None:
+    """Tell by a count whether the job has nodes and Kueue's quota beside the Pods that never end.
+
+    False is certain. None means that the job is not known well enough, or that other rules may keep it out.
+    """
+    queued = queued_workload(case)
+    if queued is not None and not queued.has_reservation:
+        return _has_quota(queued) and _has_nodes_of_flavors(queued)
+    state, unit = case.state, case.unit
+    entity = None if unit is None else unit.entity
+    if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):
+        from ganger.queries.why.case.planned_pods import planned
+
+        state, entity = (plan := planned(case)).trial.state, plan.entity
+    if entity is None or (demand := demand_of(state, entity)) is None:
+        return None
+    pods = list(state.pending_of(entity))
+    if state.has_claims(pods):  # devices are not among the resources of a node
+        return None
+    if entity.is_pod and (waiting := case.job.pending):
+        lacking = min((pods_needed(case.job) or 0) - len(case.job.bound), len(waiting))
+        counts = Counter(pod.spec.shape for pod in waiting)
+        demand = demand._replace(counts=tuple(counts.items()), needed=max(lacking, 1))
+    if not _has_places(case, demand):
+        goes_on = makes_room_for_itself(case) and _has_places(
+            case, demand._replace(needed=1, topology_key=None)
+        )
+        return None if goes_on or _may_preempt(case, demand.priority) else False
+    is_plain = entity.is_pod or entity.kind == POD_GROUP
+    return (is_plain and all(needs_only_resources(state, pod) for pod in pods)) or None
+
+
+def makes_room_for_itself(case: Case) -> bool:
+    """Return True if the job's Pods are bound one by one, and each that ends makes room for the next."""
+    schedulers = {pod.spec.scheduler for pod in case.job.pods}
+    is_gang = any(not group.foreign or schedulers - {DEFAULT_SCHEDULER} for group in case.job.groups)
+    return ends_one_by_one(case) and not is_gang
+
+
+def _may_preempt(case: Case, priority: int) -> bool:
+    return min((*case.state.bound_priorities, *case.state.group_priorities), default=priority) < priority
+
+
+def _has_places(case: Case, demand: Demand) -> bool:
+    return case.once_for_all(
+        lambda _: case.once_for_all(_room_when_jobs_end).may_hold(demand), (_has_places, demand)
+    )
+
+
+def ending_pods(case: Case) -> list[Pod]:
+    """Return the Pods on nodes that end by themselves."""
+    pods = case.state.pods.values()
+    return [pod for pod in pods if pod.node is not None and not pod.terminal and pod_ends(case, pod)]
+
+
+def _room_when_jobs_end(case: Case) -> FreeRoom:
+    room = FreeRoom(case.state)
+    room.take(case.once_for_all(ending_pods), -1)
+    return room
+
+
+def _has_quota(queued: "QueuedWorkload") -> bool | None:
+    case, tree, queue = queued.case, queued.tree, queued.queue
+    if queue is None:
+        return None
+
+    def bound_pods(workload: str) -> Iterator[Pod]:
+        return map(case.state.pods.__getitem__, case.state.members_of(workload).bound)
+
+    def free_quota(case: Case) -> Mapping[object, int]:
+        holders = tree.holders(tree.path(queue.node)[-1])
+        ending = [each for each in holders if all(pod_ends(case, pod) for pod in bound_pods(each.key))]
+        with tree.without(ending):
+            return {pair: tree.free(queue.node, pair) for pair in queue.quotas}
+
+    free = case.once_for_all(free_quota, (_has_quota, queue.name))
+    grades = [each for each in queued.failed_grades if each.out is None]
+    return not grades or any(
+        all(one.request <= free.get(one.pair, 0) for one in each.resources) for each in grades
+    )
+
+
+def _has_nodes_of_flavors(queued: "QueuedWorkload") -> bool | None:
+    """Too few nodes prove nothing: an autoscaler acts only once the job has its quota."""
+    fits = (any(_has_places(queued.case, need) for need in needs) for needs in _needs_by_pod_set(queued))
+    return all(fits) or None
+
+
+def _needs_by_pod_set(queued: "QueuedWorkload") -> Iterator[list[Demand]]:
+    """Yield for each pod set what it needs of the nodes of each flavor that it may get."""
+    from ganger.queries.why.case.kueue.placing import shape_in_flavors
+
+    for pods in queued.workload.pod_sets:
+        grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.out is None)
+        flavors = [[queued.objects.flavors[each.flavor]] for each in grades] or [[]]
+        needed = pods.min_count or pods.count
+        yield [
+            Demand(((shape_in_flavors(pods, each), needed),), needed, 0, "", pods.required_topology)
+            for each in flavors
+        ]

@@ -1,0 +1,156 @@
+"""The line of a job: the other jobs that wait for the same quota or the same nodes."""
+
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ganger.domain.counterfactuals.rivals import waiting_rivals
+from ganger.domain.explaining.queue_listing import order_at
+from ganger.domain.explaining.waiting.contention import entity_waits_since
+from ganger.domain.findings.finding import Finding, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.refused import Demand
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+
+if TYPE_CHECKING:
+    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+
+
+class Line(NamedTuple):
+    """The jobs `ahead` of a job, the first one first, and the jobs `behind` it."""
+
+    ahead: tuple[Ref, ...] = ()
+    behind: tuple[Ref, ...] = ()
+
+    @classmethod
+    def of(cls, ahead: Iterable[Ref], behind: Iterable[Ref], own: Ref | None = None) -> "Line":
+        """Return the line in which each job stands once, at its first place, and `own` not at all."""
+        first = dict.fromkeys(each for each in ahead if each != own)
+        return cls(
+            tuple(first), tuple(each for each in dict.fromkeys(behind) if each != own and each not in first)
+        )
+
+
+def line_of(case: Case, cause: Finding) -> Line | None:
+    """Return the line for what the job lacks by `cause`; None if ganger does not know its order."""
+    if cause.stage is Stage.SCHEDULING:
+        return case.once_for_all(
+            lambda _: _for_nodes(case, cause.resource), (_for_nodes, case.ref, cause.resource)
+        )
+    if (queued := queued_workload(case)) is not None and cause.stage is Stage.QUEUE:
+        return case.once_for_all(lambda _: _in_kueue(queued), (_in_kueue, case.ref))
+    return in_gang_queue(case) if cause.code == "queue.overLimit" else None
+
+
+def own_job(case: Case) -> Ref:
+    """Return the job that was asked about, or the job of the Pod or group that was asked about."""
+    return case.ref if case.record is None else case.job_of(case.record)
+
+
+def job_of_waiting(case: Case, waiting: Entity | Pod) -> Ref:
+    """Return the job of a Pod, or of an entity of the State of `case`."""
+    pod = waiting if isinstance(waiting, Pod) else next(case.state.pending_of(waiting))
+    return case.job_of(pod)
+
+
+def place_in_line(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
+    """Return the sort key for nodes: the order of the policy `gpu`, or else priority and age."""
+    state = case.state
+    if isinstance(waiting, Pod):  # it is for another scheduler, so it stands in no line of the policy
+        return (
+            (-waiting.spec.priority, waiting.created_us)
+            if state.policy is None
+            else (-waiting.spec.priority,)
+        )
+    if state.policy is not None:
+        return case.once_for_all(lambda _: order_at(state, case.now), order_at)(waiting)
+    return -waiting.priority, entity_waits_since(state, waiting), waiting.arrival
+
+
+def _for_nodes(case: Case, resource: str | None) -> Line | None:
+    """Return the jobs that ask for `resource` on this job's nodes, but for the jobs that never fit."""
+    state, own = case.state, None if case.unit is None else case.unit.entity
+    if own is None:
+        return in_gang_queue(case) if state.read_objects else None
+    usage, empty, pods = state.nodes.for_cycle(), FreeRoom(state, is_empty=True), list(state.pending_of(own))
+    asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
+    allowed, known = eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
+
+    def competes(demand: Demand) -> bool:
+        if demand not in known:
+            shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
+            shares_nodes = any((eligibility(usage, shape).allowed & allowed).any() for shape in shapes)
+            has_devices = bool(state.devices.classes)
+            known[demand] = shares_nodes and (has_devices or empty.may_hold(demand))
+        return known[demand]
+
+    others = [
+        (place_in_line(case, each), each) for each, demand in waiting_rivals(state, own) if competes(demand)
+    ]
+    others.sort(key=lambda each: each[0])
+    place = place_in_line(case, own)
+    ahead = (job_of_waiting(case, each) for at, each in others if at < place)
+    return Line.of(ahead, (job_of_waiting(case, each) for at, each in others if at >= place), own_job(case))
+
+
+def scarcest_resource(queued: "QueuedWorkload") -> str | None:
+    """Return the resource that the Workload lacks, or else the scarcest one that it asks for."""
+    graded = [each for grade in queued.admission.grades for each in grade.resources]
+    scarcest = min(
+        graded, key=lambda each: (each.request <= each.free, scarce_first(each.pair.resource)), default=None
+    )
+    return None if scarcest is None else scarcest.pair.resource
+
+
+def _in_kueue(queued: "QueuedWorkload") -> Line | None:
+    """With admission fair sharing, the order depends on past usage, which no object has."""
+    from ganger.domain.quota.objects import KueueWorkload, total_request
+    from ganger.domain.quota.order import place_of
+    from ganger.domain.quota.stops import queue_of, workload_stops
+
+    objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
+    if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
+        return None
+    graded = (each for grade in queued.admission.grades for each in grade.resources)
+    most = max(each.most for each in graded if each.pair.resource == resource)
+    own = {queued.workload.key, *(each.key for each in queued.siblings)}
+
+    def waiting() -> Iterator[KueueWorkload]:
+        for each in objects.workloads.values():
+            if each.reservation or each.finished or each.key in own or queue_of(objects, each) is not queue:
+                continue
+            competes = (
+                queue.queueing_strategy == "StrictFIFO" or 0 < total_request(each.pod_sets, resource) <= most
+            )
+            if competes and not any(workload_stops(objects, each)):
+                yield each
+
+    place, others = place_of(queued.workload), sorted(waiting(), key=place_of)
+    ahead = [*queued.admission.blocked_by, *(each.key for each in others if place_of(each) < place)]
+    return Line.of(map(queued.job_of, ahead), (queued.job_of(each.key) for each in others))
+
+
+def in_gang_queue(case: Case, *, without_pods: bool = False) -> Line | None:
+    """Return the line in a Queue of Volcano or KAI; with `without_pods`, only the gangs without Pods."""
+    from ganger.queries.why.checks.queue import kai, volcano
+
+    read = next((each.gang_of(case) for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
+    if read is None:
+        return None
+    tree, gang = read
+    waiting = [
+        each
+        for each in sorted(tree.below(gang.queue), key=lambda each: (-each.priority, each.since))
+        if each.uid != gang.uid and each.is_waiting and not (without_pods and each.pending)
+        if tree.cluster is None
+        or all(amount <= tree.cluster.get(name, 0) for name, amount in each.minimum.items())
+    ]
+    ahead = {each.uid for each in tree.ahead_of(gang, gang.queue)}
+    return Line.of(
+        (Ref.of(each.job) for each in waiting if each.uid in ahead), (Ref.of(each.job) for each in waiting)
+    )

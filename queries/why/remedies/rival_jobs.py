@@ -1,0 +1,257 @@
+"""Tests a remedy against its rivals: the waiting Pods, and the jobs that freed quota would let in.
+
+A remedy is found for its job alone. Here it gets the jobs that can take the room first, or else the jobs that
+start beside its job.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.rivals import Rivalry, needs_only_resources, single_pods, waiting_rivals
+from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
+from ganger.domain.findings.harm import Harm, harm_of
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.wording import number_of
+from ganger.domain.log.events import PodDeleted
+from ganger.domain.scheduling.capacity_bound import CapacityBound
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.refused import Demand
+from ganger.live.jobs.registry import READER_OF
+from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job, planned
+from ganger.queries.why.checks.awaited.line import (
+    Line,
+    in_gang_queue,
+    job_of_waiting,
+    line_of,
+    own_job,
+    place_in_line,
+)
+from ganger.queries.why.trial.admitted_gangs import priority_of
+
+_MOST_TRIED: Final = 16
+"""So many rivals of one remedy are scheduled on a copy. For the others, a count decides."""
+
+
+class _Rival(NamedTuple):
+    """What `job` asks of the nodes. It has no `entity` if it is in no queue of the scheduler yet."""
+
+    job: Ref
+    demand: Demand
+    is_ahead: bool
+    entity: Entity | None = None
+
+
+def against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
+    """Return `remedy`, which lifts `cause` for the job alone, with its `rivals` or its `gains`."""
+    if (after := _after(case, remedy)) is None:
+        return remedy
+    line = line_of(case, cause) or Line()
+    if takers := _takers_of_quota(case, after, cause, remedy, line):
+        ahead = [each for each in line.ahead if each in takers]
+        return _contested(remedy, ahead, takers, "quota")
+    if (plan := planned(after)).entity is None or plan.entity.gate is not None:
+        return remedy
+    rivals = [*_waiting_for_nodes(case, plan, remedy), *_admitted_by_kueue(case, after, remedy, line)]
+    rivalry = Rivalry(plan.trial.state, plan.entity)
+    ahead_rivals = [each for each in rivals if each.is_ahead]
+    if taking := _takers_of_nodes(plan, rivalry, ahead_rivals):
+        remedy = _with_nodes_for_line(case, plan, rivalry, remedy, ahead_rivals)
+        return _contested(remedy, taking, taking, "room")
+    if len(rivals) > len(ahead_rivals) and (taking := _takers_of_nodes(plan, rivalry, rivals)):
+        return _contested(remedy, [], sorted(taking, key=line.ahead.__contains__), "room")
+    if case.state.read_objects and (queued := in_gang_queue(case, without_pods=True)) and queued.ahead:
+        return _contested(remedy, queued.ahead, (), "room")  # their Pods are not known, so no count can tell
+    return remedy if remedy.kind == WAIT_FOR_JOBS else replace(remedy, gains=_gains(case, plan, rivals))
+
+
+def _contested(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str) -> Remedy:
+    caveat: Phrase = (f"another job can take the {what} first, such as ", *takers[:1])
+    if ahead:
+        verb = number_of(len(ahead), "is", "are")
+        caveat = (*few_of((job,) for job in ahead), f" {verb} ahead, and can take the {what} first")
+    return replace(
+        remedy, rivals=tuple(job.subject for job in dict.fromkeys((*ahead, *takers))), caveat=caveat
+    )
+
+
+def _is_submitted_again(remedy: Remedy) -> bool:
+    return harm_of(remedy) in (Harm.OTHER_PLACE, Harm.FEWER_PODS, Harm.RECREATES, Harm.OTHER_REQUESTS)
+
+
+def _is_gradual(remedy: Remedy) -> bool:
+    """Return True if the room comes in parts, of which a smaller job can take the first."""
+    return (
+        len(remedy.commands) > 1
+        or sum(isinstance(e, DeleteObject) and e.kind == "Pod" for e in remedy.edits) > 1
+    )
+
+
+def _after(case: Case, remedy: Remedy) -> Case | None:
+    """Return the Case after `remedy` without its victims. A job that is submitted again loses its Pods."""
+    if (after := case.after(remedy.edits)) is None:
+        return None
+    gone = [after.state.pods[key] for key in remedy.evicts if key in after.state.pods]
+    top = case.job.parts[0].declared if is_about_job(case) else None
+    if top is not None and harm_of(remedy) >= Harm.RECREATES and _is_submitted_again(remedy):
+        gone += () if READER_OF[top.name].rolls_out else after.job.bound
+    if not gone:
+        return after
+    deletions = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in gone)
+    return after.on(after.trial().assume(deletions))
+
+
+# Quota
+
+
+def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, line: Line) -> list[Ref]:
+    """Return the jobs that can get the quota which `remedy` is meant to give to this job."""
+    if cause.code == "creation.quotaExceeded":  # it has no line: the controller that retries first gets it
+        from ganger.queries.why.checks.creation.quota_rivals import quota_rivals
+
+        return case.once(quota_rivals)
+    if cause.code == "queue.overLimit":
+        return [*line.ahead, *(line.behind if _is_gradual(remedy) else ())]
+    queued, is_anew = queued_workload(after), _is_submitted_again(remedy)
+    if queued is None or queued.queue is None or (queued.has_reservation and not is_anew):
+        return []
+    is_strict = queued.queue.queueing_strategy == "StrictFIFO"
+    if is_anew and is_strict and (behind_all := [*line.ahead, *line.behind]):
+        return behind_all
+    settled = queued.settlement
+    if is_anew or _is_gradual(remedy):
+        settled = queued.settlement_of_others
+    elif queued.workload.key in settled.admitted:
+        return []
+    own = {queued.workload.key, *(each.key for each in queued.siblings)}
+    keys = [
+        key
+        for key in settled.admitted
+        if queued.shares_quota_with(queued.objects.workloads[key]) and key not in own
+    ]
+    keys += [key for key in (queued.admission.ahead, *queued.admission.blocked_by) if key]
+    jobs = map((queued_workload(case) or queued).job_of, keys)
+    return [job for job in dict.fromkeys(jobs) if not (is_strict and job in line.behind)]
+
+
+def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> Iterator[_Rival]:
+    """Yield the Pods that Kueue would let in after `remedy`, also if this job is not Kueue's."""
+    if CLUSTER_QUEUE.name not in after.state.read_objects:
+        return
+    from ganger.domain.quota.settle import settle
+    from ganger.live.queues.kueue.reading import kueue_reading
+    from ganger.queries.why.case.kueue.placing import shape_in_flavors
+    from ganger.queries.why.case.kueue.queues_now import QueuesNow
+
+    queued, queues = queued_workload(after), after.once_for_all(QueuesNow)
+    settled = settle(queues.objects, queues.room.fits) if queued is None else queued.settlement
+    own = () if queued is None else [each.key for each in (queued.workload, *queued.siblings)]
+    is_placed_by_kueue = any(key in settled.admitted for key in own)
+    for key, admission in settled.admitted.items():
+        for pods in () if key in own else queues.objects.workloads[key].pod_sets:
+            flavors = [
+                queues.objects.flavors[each] for each in sorted({*admission.flavors[pods.name].values()})
+            ]
+            if is_placed_by_kueue and any(each.topology for each in flavors):
+                continue  # Kueue has found nodes for both jobs
+            spec = kueue_reading(after.state).stored[key].specs.get(pods.name, {})
+            priority, scheduler = (
+                priority_of(after.state, spec, {}),
+                spec.get("schedulerName") or DEFAULT_SCHEDULER,
+            )
+            demand = single_pods(
+                shape_in_flavors(pods, flavors), admission.counts[pods.name], priority, scheduler
+            )
+            job = case.once_for_all(QueuesNow).job_of(key)
+            yield _Rival(job, demand, job in line.ahead)
+
+
+# Nodes
+
+
+def _waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Rival]:
+    """The policy `gpu` keeps its order, so there a later job takes only room that comes in parts."""
+    state, own, job = plan.trial.state, plan.entity, own_job(case)
+    assert own is not None
+    waits = case.unit.entity if case.unit is not None and not _is_submitted_again(remedy) else None
+    own_place = (-own.priority + 1,) if waits is None else place_in_line(case, waits)
+    keeps_order = state.policy is not None and (own.name in state.gpu.holds or not _is_gradual(remedy))
+    rivals = []
+    for waiting, demand in waiting_rivals(state, own):
+        entity = waiting if isinstance(waiting, Entity) else None
+        before = waiting if entity is None else case.state.queue.entities.get(entity.name)
+        if before is None or ((other := job_of_waiting(case, before)) == job and case.ref == job):
+            continue
+        place = place_in_line(case, before)
+        if place < own_place or not (keeps_order and entity):
+            rivals.append((place, _Rival(other, demand, place < own_place, entity)))
+    return [rival for _, rival in sorted(rivals, key=lambda each: each[0])]
+
+
+def _takers_of_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_Rival]) -> list[Ref]:
+    """A count knows nothing of claims and affinity, so a few rivals with such rules are tried on the copy."""
+    takers = set(rivalry.takers(Counter(each.demand for each in rivals)))
+    unsure = (
+        each for each in rivals if each.demand in takers and each.entity and _has_rules(plan, each.entity)
+    )
+    refused = {each for each in islice(unsure, _MOST_TRIED) if each.entity and not _starts(plan, each.entity)}
+    if refused:
+        rivals = [each for each in rivals if each not in refused]
+        takers = set(rivalry.takers(Counter(each.demand for each in rivals)))
+    return list(dict.fromkeys(each.job for each in rivals if each.demand in takers))
+
+
+def _has_rules(plan: PlannedJob, entity: Entity) -> bool:
+    pods: list[Pod] = list(plan.trial.state.pending_of(entity))
+    return plan.trial.state.has_claims(pods) or not all(
+        needs_only_resources(plan.trial.state, each) for each in pods
+    )
+
+
+def _starts(plan: PlannedJob, entity: Entity) -> bool:
+    attempt = plan.trial.decide(entity).attempt
+    is_of_queue = not entity.is_pod and any(each.placed for each in attempt.groups)  # it may be bound in part
+    return attempt.outcome == "scheduled" or bool(attempt.victims) or is_of_queue
+
+
+def _with_nodes_for_line(
+    case: Case, plan: PlannedJob, rivalry: Rivalry, remedy: Remedy, ahead: Sequence[_Rival]
+) -> Remedy:
+    """Return `remedy` with the number of nodes that serves the jobs ahead too, if the cluster has more."""
+    state, cluster_size = plan.trial.state, len(case.state.node_records)
+    if remedy.kind != "addNodes" or remedy.for_job is None or len(remedy.subjects) > 1:
+        return remedy
+    new = next(state.nodes.facts(name) for name in state.node_records if name not in case.state.node_records)
+    more = rivalry.nodes_needed(
+        Counter(each.demand for each in ahead), new, cluster_size - remedy.for_job - 1
+    )
+    if more is None:
+        return remedy
+    return replace(remedy, phrase=(*remedy.phrase, f"; {remedy.for_job + more} also serve the jobs ahead"))
+
+
+def _gains(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) -> tuple[str, ...]:
+    """Return the jobs that start on the copy after this job, and had no room without the remedy."""
+    before, after = CapacityBound(case.state), CapacityBound(plan.trial.state)
+    helped = [
+        each
+        for each in rivals
+        if each.entity and after.may_fit(each.demand) and not before.may_fit(each.demand)
+    ]
+    if not helped or plan.entity is None:
+        return ()
+    trial = plan.trial.fork().assume(plan.trial.decide(plan.entity).payloads)
+    for name in (each.entity.name for each in helped[:_MOST_TRIED] if each.entity):
+        decision = trial.decide(trial.state.queue.entities[name])
+        trial.assume(decision.payloads if decision.bindings else ())
+    waiting = {each.job for each in rivals if each.entity and each.entity.name in trial.state.queue.entities}
+    return tuple(sorted({each.job.subject for each in helped if each.job not in waiting}))

@@ -1,0 +1,92 @@
+"""Finds the running jobs whose end makes room for a job, in its queue and on the nodes.
+
+The checks of quota propose the jobs that free enough quota. The search adds those that free the nodes. Then
+each job that has become needless is left out.
+"""
+
+from collections.abc import Sequence
+from functools import cache
+
+from msgspec.structs import replace
+
+from ganger.domain.counterfactuals.deletions import end_others
+from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.domain.counterfactuals.trials import fewest_enough
+from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Ref
+from ganger.queries.why.case.case import Case
+from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.ending_jobs import (
+    Waiting,
+    can_end,
+    ending_pods,
+    makes_room_for_itself,
+    running_job_of,
+)
+from ganger.queries.why.checks.awaited.examined import waiting_for
+from ganger.queries.why.remedies.job_remedies import with_victims
+from ganger.queries.why.remedies.job_search import JobSearch
+from ganger.queries.why.remedies.judging import tested, through_other_stages
+
+
+def search_wait(
+    case: Case, findings: Sequence[Finding], budget: SearchBudget
+) -> tuple[Waiting, Remedy | None]:
+    """Return whether waiting helps, and the remedy to wait if it names running jobs. Raises CutOff."""
+    if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
+        return Waiting.NOT_TESTED, None
+    if (wait := _wait_for_jobs(case, findings, budget)) is not None and not wait.remains:
+        return Waiting.HELPS if wait.proved else Waiting.NOT_TESTED, wait
+    if not makes_room_for_itself(case) and JobSearch(case, budget).never_gets_nodes():
+        return Waiting.IN_VAIN, None
+    has_reserved_nodes = case.state.gpu.holds or case.state.nominated
+    return Waiting.NOT_TESTED if has_reserved_nodes else Waiting.UNKNOWN, None
+
+
+def _wait_for_jobs(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
+
+    @cache
+    def after_end_of(jobs: tuple[Ref, ...]) -> Remedy:
+        return tested(case, findings, waiting_for(case, jobs), budget)
+
+    def is_enough(jobs: tuple[Ref, ...]) -> bool:
+        return not after_end_of(jobs).remains
+
+    proposed = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
+    for_quota = tuple(dict.fromkeys(Ref.of(subject) for each in proposed for subject in each.subjects))
+    if for_quota and is_enough(for_quota):
+        return after_end_of(for_quota)
+    rest = case.after(waiting_for(case, for_quota).edits) if for_quota else case
+    found = None if rest is None else _for_nodes(JobSearch(rest, budget, case))
+    for_nodes = () if found is None else tuple(map(Ref.of, found.subjects))
+    if found is not None and not for_quota and findings[0].stage is Stage.SCHEDULING:
+        waiting = with_victims(case, replace(waiting_for(case, for_nodes), evicts=found.evicts))
+        return through_other_stages(case, findings, waiting)
+    jobs = fewest_enough(
+        (*for_nodes, *for_quota), is_enough, len(for_nodes) + len(for_quota), lambda _: for_nodes
+    )
+    if not jobs and findings[0].stage is not Stage.SCHEDULING:
+        jobs = fewest_enough(_all_in_the_way(case), is_enough)
+    return after_end_of(jobs) if jobs else None
+
+
+def _for_nodes(search: JobSearch) -> Remedy | None:
+    found = search.changes(end_others) if search.lacks_nodes else None
+    if found is not None and found.cut_off:
+        raise CutOff
+    return found.changes[0] if found and found.changes else None
+
+
+def _all_in_the_way(case: Case) -> list[Ref]:
+    """Return all jobs that can end, domain by domain: Kueue chooses a flavor and a domain by all of them."""
+    queued, nodes = queued_workload(case), case.state.nodes
+    levels = [each.required_topology for each in (queued.workload.pod_sets if queued else ())]
+    level = next(filter(None, levels), "")
+
+    def place(node: str) -> tuple[str, str]:
+        return nodes.facts(node).labels.get(level, "") if node in nodes else "", node
+
+    pods = sorted(case.once_for_all(ending_pods), key=lambda pod: (place(str(pod.node)), pod.key))
+    jobs = dict.fromkeys(running_job_of(case, pod) for pod in pods)
+    own = {part.ref for part in case.job.parts}
+    return [job for job in jobs if job not in own and can_end(case, job)]
