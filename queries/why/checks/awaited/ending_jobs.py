@@ -153,6 +153,8 @@ def fits_when_jobs_end(case: Case) -> bool | None:
             case, demand._replace(needed=1, topology_key=None)
         )
         return None if goes_on or _may_preempt(case, demand.priority) else False
+    if (group := state.group_of(entity.name)) and group.topology_key and demand.topology_key is None:
+        return None  # its running members have chosen a domain, which the count does not know
     is_plain = entity.is_pod or entity.kind == POD_GROUP
     return (is_plain and all(needs_only_resources(state, pod) for pod in pods)) or None
 
