@@ -9,6 +9,7 @@ from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.links import Links
 from ganger.api.pages.time_axis import percent_of, ticks
 from ganger.domain.explaining.figures import title
+from ganger.domain.findings.finding import WAIT_FOR_JOBS
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -54,6 +55,8 @@ class TrialView:
         never = "does not start"
         if not self._tried.complete:
             never += f" within {duration(self._length)}"
+        if self._tried.change.kind == WAIT_FOR_JOBS:
+            return f"Waiting changes nothing: {name} {never if start is None else f'starts {_when(start)}'}."
         if start is None:
             return f"{name} {never} in this simulation, even with the change."
         part = f", with {start.pods} of {start.pods + start.pending_pods} Pods" if start.pending_pods else ""

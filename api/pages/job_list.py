@@ -17,7 +17,7 @@ from ganger.api.pages.paging import page_of
 from ganger.api.pages.sorting import sorted_by
 from ganger.api.routers.overview import seen_overview
 from ganger.domain.explaining.waiting.contention import started
-from ganger.domain.findings.finding import Stage
+from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration
@@ -56,6 +56,7 @@ class _Row(NamedTuple):
     age: int | None
     gpus: float
     cause: ShownFinding | None = None
+    outlook: Outlook | None = None
 
     def later_by(self, time: int) -> "_Row":
         return self if self.age is None else self._replace(age=self.age + time)
@@ -81,6 +82,7 @@ ORDERS: Final[Mapping[str, Callable[[_Row], tuple[float | str, ...]]]] = {
     "job": lambda row: (row.job.namespace, row.job.name),
     "age": lambda row: (row.age is None, -(row.age or 0)),
     "gpus": lambda row: (-row.gpus,),
+    "outlook": lambda row: (list(Outlook).index(row.outlook),) if row.outlook else (),
     "stage": lambda row: (list(Stage).index(row.cause.stage),) if row.cause else (),
     "cause": lambda row: (row.cause.code,) if row.cause else (),
 }
@@ -185,7 +187,7 @@ def _figures(waiting: Sequence[_Row], running: Sequence[_Row], *, is_partial: bo
 
 def _waiting(job: UnstartedJob, now: int) -> _Row:
     age = None if job.waiting_since is None else now - parse_rfc3339(job.waiting_since)
-    return _Row(job.job, age, job.cards or 0, job.findings[0])
+    return _Row(job.job, age, job.cards or 0, job.findings[0], job.outlook or Outlook.UNKNOWN)
 
 
 def _running(case: Case) -> _Row:

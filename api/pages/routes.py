@@ -34,7 +34,7 @@ from ganger.api.pages.slider import chart_part
 from ganger.api.pages.sorting import check_order
 from ganger.api.pages.story import story_part
 from ganger.api.pages.templating import LATER, with_later_parts
-from ganger.api.pages.would_help import help_part
+from ganger.api.pages.would_help import help_part, help_values
 from ganger.api.queries import state_for, state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
@@ -220,13 +220,13 @@ def _job(request: Request, served: Served, named: Ref, query: _ObjectQuery) -> R
     )
 
     def search() -> dict[str, object]:
-        return {"answer": ask(budget=served_budget(None, partial(has_left, request))), "path": ""}
+        return help_values(ask(budget=served_budget(None, partial(has_left, request))), told)
 
-    parts = [partial(chart_part, request, served, page, partial(job_in_time, Excerpt(cluster, job)))]
+    parts = [partial(page.later_part, "help.html", search)] if has_help else []
+    parts += [partial(chart_part, request, served, page, partial(job_in_time, Excerpt(cluster, job)))]
     parts += [partial(map_part, cluster, page, told, job)] if told.verdict is not VerdictKind.DELETED else []
     parts += [partial(gantt_part, cluster, page, told)] if told.object.kind in SCHEDULED_KINDS else []
     parts += [partial(story_part, request, cluster, page, job, query.story, query.rivals)]
-    parts += [partial(page.later_part, "help.html", search)] if has_help else []  # it takes longest
     return with_later_parts(answer, *parts)
 
 
@@ -262,18 +262,15 @@ def _object(request: Request, served: Served, kind: Kind, key: str, query: _Obje
         more=stored[ROWS - 1].position if len(stored) > ROWS else None,
         **_top(cluster, explanation, progress),
     )
-    chart = (
-        [partial(chart_part, request, served, page, partial(gang_in_time, cluster, kind, key))]
-        if is_gang
-        else []
-    )
-    chart += [partial(map_part, cluster, page, explanation)] if is_gang or waits else []
-    chart += [partial(gantt_part, cluster, page, explanation)] if is_gang or waits else []
     question = HelpQuestion(kind, key, None if at is None else page.moment)
-    tips = [partial(help_part, request, served, page, question)] if waits else []
+    parts = [partial(help_part, request, served, page, question, explanation)] if waits else []
     if is_gang:
-        tips.append(partial(story_part, request, cluster, page, Ref.of(subject), query.story, query.rivals))
-    return with_later_parts(answer, *chart, *tips) if chart or tips else answer
+        parts.append(partial(chart_part, request, served, page, partial(gang_in_time, cluster, kind, key)))
+    if is_gang or waits:
+        parts += [partial(part, cluster, page, explanation) for part in (map_part, gantt_part)]
+    if is_gang:
+        parts.append(partial(story_part, request, cluster, page, Ref.of(subject), query.story, query.rivals))
+    return with_later_parts(answer, *parts) if parts else answer
 
 
 def _runs_of(history: Iterable[Entry]) -> list[list[Entry]]:

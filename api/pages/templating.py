@@ -66,7 +66,7 @@ _environment = Environment(
 _environment.globals |= {"scripts": SCRIPTS}
 _environment.filters |= {
     "headline": answer.headline_of,
-    "remedies": answer.remedies_of,
+    "caveat": answer.caveat_of,
     "tone": tone_of,
     "other_findings": answer.other_findings,
     "no_help": answer.why_no_help,

@@ -1,5 +1,6 @@
 """The part of a page that says what would help, and the page on which such a change is tried."""
 
+from collections.abc import Collection
 from functools import partial
 
 from fastapi import Request
@@ -14,22 +15,45 @@ from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
-from ganger.queries.why.answer.headline import remedies_of
+from ganger.domain.findings.finding import WAIT_FOR_JOBS
+from ganger.queries.why.answer.explanation import Explanation
+from ganger.queries.why.answer.headline import headline_of, remedies_of
 from ganger.queries.why.kept_help import HelpQuestion, change_names
 from ganger.queries.why.question import why
+from ganger.replay.comparing.tried_help import changes_to_try
 
 router = page_router()
 
 
-async def help_part(request: Request, served: Served, page: PageFrame, question: HelpQuestion) -> str:
-    """What would help an object, which takes longer to find than all the rest of its page."""
+async def help_part(
+    request: Request, served: Served, page: PageFrame, question: HelpQuestion, shown: Explanation
+) -> str:
+    """Return the part with what would help an object, whose page has `shown` an answer without a search."""
 
     def find() -> dict[str, object]:
-        answer = served.help.why(question, partial(has_left, request), sees=sight_of(request)).explanation
+        sees = sight_of(request)
+        found = served.help.why(question, partial(has_left, request), sees=sees)
+        linked = [name for name, each in changes_to_try(found, sees).items() if each.kind != WAIT_FOR_JOBS]
         path = f"{path_of(question.kind, question.key)}/whatif"
-        return {"answer": answer, "path": path, "changes": list(change_names(remedies_of(answer)))}
+        return {**help_values(found.explanation, shown, linked), "path": path}
 
     return await page.later_part("help.html", find)
+
+
+def help_values(answer: Explanation, shown: Explanation, linked: Collection[str] = ()) -> dict[str, object]:
+    """Return the values of `help.html`. Each remedy has its name if that is `linked` to a comparison.
+
+    The search can find another outlook than the count that is `shown`. Then its headline replaces that one.
+    """
+    remedies = remedies_of(answer)
+    names = (name if name in linked else "" for name in change_names(remedies))
+    listed = list(zip(remedies, names, strict=True))
+    return {
+        "answer": answer,
+        "corrects_headline": headline_of(answer).line != headline_of(shown).line,
+        "first": [(each, name) for each, name in listed if each.level == 1],
+        "further": [(each, name) for each, name in listed if each.level > 1],
+    }
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}/whatif")

@@ -12,6 +12,7 @@ from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.errors import NotFound
 from ganger.domain.explaining.figures import LogMoment, title
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Remedy
 from ganger.domain.findings.phrase import Audience, sees_all
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import scarce_first
@@ -24,7 +25,7 @@ from ganger.queries.times.moments import Moment
 from ganger.queries.why.answer.explanation import HelpfulChange
 from ganger.queries.why.answer.headline import remedies_of
 from ganger.queries.why.answer.shown_remedies import helpful_changes
-from ganger.queries.why.kept_help import HelpQuestion, KeptAnswers, KeptHelp, change_names
+from ganger.queries.why.kept_help import FoundHelp, HelpQuestion, KeptAnswers, KeptHelp, change_names
 from ganger.queries.why.trial.trial import Trial
 from ganger.replay.comparing.whatif import as_wanted
 from ganger.replay.exporting.log_window import end_of_batch
@@ -111,31 +112,38 @@ class HelpTrials:
     ) -> TriedHelp:
         """The effects of the change `name`, one of `change_names`. Raises NotFound if it would not help.
 
-        The change is worded for a reader who `sees` only some subjects.
+        The change is worded for a reader who `sees` only some subjects. Waiting changes nothing: its edits
+        only stand for the end of other jobs.
         """
         cluster = self._help.cluster
-        told, remedies = self._help.why(question, unwanted)
+        helps = self._help.why(question, unwanted)
+        told, proved = helps.explanation, changes_to_try(helps)
         subject = f"{told.object.kind}/{question.key}"
-        listed = remedies_of(told)
-        named = zip(change_names(listed), listed, strict=True)
-        made = {
-            (each.kind, each.subjects, each.after): each for each in remedies if each.proved and each.edits
-        }
-        proved = {key: each for key, each in named if (each.kind, each.subjects, each.after) in made}
         if name not in proved:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
             raise NotFound(f'change "{name}" does not help {title(subject)} at this time; {others}')
-        change, head = proved[name], cluster.log.head().position
-        remedy = made[change.kind, change.subjects, change.after]
+        remedy, head = proved[name], cluster.log.head().position
+        (change,) = helpful_changes([remedy], Audience(told.object.namespace or "", sees))
         moment = question.at or Moment(told.at.position, cluster.clock.now())
 
         def find(stop: Callable[[], bool]) -> TriedHelp:
             trial = _TwoForks(cluster, subject, moment, head)
-            return trial.run(change, remedy.edits, stop)
+            return trial.run(change, () if remedy.kind == WAIT_FOR_JOBS else remedy.edits, stop)
 
         found = self._kept.get(question.at and (subject, moment, name, head), find, unwanted)
-        (shown,) = helpful_changes([remedy], Audience(told.object.namespace or "", sees))
-        return msgspec.structs.replace(found, change=shown)
+        return msgspec.structs.replace(found, change=change)  # what is kept may be for another reader
+
+
+def changes_to_try(found: FoundHelp, sees: Callable[[str], bool] = sees_all) -> dict[str, Remedy]:
+    """Return the tested remedies that have edits, by their `change_names`. `sees` is that of the answer."""
+    made = {
+        (each.kind, tuple(filter(sees, each.subjects)), each.after): each
+        for each in found.remedies
+        if each.proved and each.edits
+    }
+    listed = remedies_of(found.explanation)
+    keys = ((each.kind, each.subjects, each.after) for each in listed)
+    return {name: made[key] for name, key in zip(change_names(listed), keys, strict=True) if key in made}
 
 
 class _TwoForks:

@@ -193,7 +193,7 @@ def test_why_at_a_moment_and_at_a_level(rejected: Api) -> None:
 
 def test_what_would_help(rejected: Api) -> None:
     told = rejected.get(f"{GANG}/why?deadline=50")
-    assert {"change": "lower minCount to 1", "from": "2", "to": "1"}.items() <= told["wouldHelp"][1].items()
+    assert {"change": "lower minCount to 1", "from": "2", "to": "1"}.items() <= told["wouldHelp"][0].items()
     assert told["wouldHelpCutOff"] is False
     assert rejected.get(f"{GANG}/why?deadline=0")["wouldHelp"] == []
     earlier = rejected.get(f"{GANG}/why?at=3&deadline=50")["wouldHelp"]

@@ -57,7 +57,10 @@ def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
     assert "; in its way: Pods other/zz" in first["text"]
     assert "Insufficient cpu" in first["text"]
     then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
-    assert first["findings"] == then["findings"]
+    for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
+        assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])
+        assert cause["summary"] in with_outlook["summary"]
+        assert set(cause["clauses"]) <= set(with_outlook["clauses"])
     assert page["next"] is None
 
 

@@ -66,6 +66,24 @@ def test_each_change_is_a_link_to_its_effects(api: Api, at: int) -> None:
         assert text in pages["addNodes"]
 
 
+def test_waiting_has_no_link_and_stops_no_job(api: Api, at: int) -> None:
+    page = Page(api.client.get(f"/ui{GANG}?at={at}").text)
+    assert "wait for the end of PodGroup first" in page.text
+    assert not any("waitForJobs" in link for link in page.links)
+    path = f"{GANG}/whatif?at={at}&change=waitForJobs"
+    tried = api.get(f"{BOOK}{path}")
+    assert (tried["delete"], tried["losses"], tried["startWith"]) == ([], [], tried["startWithout"])
+    assert "Waiting changes nothing: train starts after 150m." in Page(api.client.get(f"/ui{path}").text).text
+
+
+def test_a_rival_takes_the_room_in_the_comparison(api: Api, at: int) -> None:
+    """`train` is ahead of `last`, and gets the new node."""
+    refused = next(each.position for each in api.served.cluster.log.read(at) if b"last-b" in each.line) + 1
+    text = _tried(api, f"/ui/namespaces/default/podgroups/last?at={refused}")["addNodes"]
+    assert "Other waiting jobs take part in this simulation: PodGroup train is ahead" in text
+    assert "last starts at once" not in text
+
+
 @pytest.mark.sampled(every=12)
 @pytest.mark.parametrize(
     "name", ["native", "kai", "scheduler-plugins", "jobset", "kueue-admitted", "leaderworkerset"]
@@ -104,9 +122,11 @@ def test_pages_and_api_share_one_search(api: Api, at: int, monkeypatch: pytest.M
     search = Mock(wraps=job_search.help_on)
     monkeypatch.setattr(job_search, "help_on", search)
     changes = api.get(f"{BOOK}{GANG}/why?at={at}")["wouldHelp"]
-    assert search.call_count == 1
-    assert len(_tried(api, f"/ui{GANG}?at={at}")) == len(changes)
-    assert search.call_count == 1
+    assert search.called
+    search.reset_mock()
+    linked = [each["kind"] for each in changes if each["proved"] and each["kind"] != "waitForJobs"]
+    assert list(_tried(api, f"/ui{GANG}?at={at}")) == linked
+    assert not search.called
 
 
 @pytest.mark.parametrize(

@@ -95,11 +95,21 @@ def test_the_list_of_nodes_says_why_a_node_refuses_pods(api: Api) -> None:
     assert states == ["NotReady", "tainted", "open", "cordoned"]
 
 
-def test_a_row_has_age_gpus_stage_and_cause(busy: Api) -> None:
+def test_a_row_has_age_gpus_outlook_stage_and_cause(busy: Api) -> None:
     text = _page(busy, "/ui").text
-    assert re.search(r"old Pod in default 3h 4 scheduling .*it requests 4 GPUs", text)
+    assert re.search(r"old Pod in default 3h 4 stuck scheduling .*it requests 4 GPUs", text)
     assert "runs Pod in default 4h 8 1 of 1 running" in text
     assert "21 GPUs requested and waiting 3h is the longest wait 1 job runs 8 of 8 GPUs in use" in text
+
+
+def test_the_list_tells_a_job_that_waits_from_one_that_cannot_start(api: Api) -> None:
+    runs = pod("runs", gpu=8, node="n", restartPolicy="Never")
+    api.served.cluster.apply([node("n", gpu=8), runs, pod("small", gpu=8), pod("wide", gpu=16)])
+    api.settle()
+    text = _page(api, "/ui").text
+    assert re.search(r"small Pod in default \w+ 8 waiting scheduling it waits its turn", text)
+    assert re.search(r"wide Pod in default \w+ 16 stuck scheduling", text)
+    assert _names(_page(api, "/ui?sort=outlook")) == ["wide", "small", "runs"]
 
 
 @pytest.mark.parametrize(

@@ -34,7 +34,7 @@ def test_all_views_have_one_headline_and_one_list_of_remedies(
         follow(api.served.cluster, api.clock, [source])
     page = Page(api.client.get(f"/ui/namespaces/{namespace}/{kind}s/{name}").text).text
 
-    assert terminal.splitlines()[0] == told["summary"]
+    assert " ".join(terminal.split()).startswith(told["summary"])
     state_and_summary = told["summary"].partition(f"/{name} ")[2].removeprefix("is ")
     assert with_gpus(state_and_summary)[1:] in page
     assert len(told["wouldHelp"]) > 1
@@ -46,13 +46,17 @@ def test_all_views_have_one_headline_and_one_list_of_remedies(
         assert helps.count("(tested") == sum(each["proved"] for each in told["wouldHelp"])
 
 
-def test_an_event_has_the_headline_of_the_tenant(api: Api) -> None:
+def test_an_event_has_the_cause_in_the_headline_of_the_tenant(api: Api) -> None:
+    """It lacks the outlook, which changes with each job that comes or goes."""
     cluster, holder = api.served.cluster, pod("secret", gpu=4, node="n0")
     holder["metadata"]["namespace"] = "other"
     cluster.apply([node("n0", gpu=8), holder, group("g", 1), pod("a", gpu=8, group="g")])
     api.settle()
     headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.tenant("default").sees))
     event = because(cluster, "PodGroup/default/g", api.clock.now())
-    assert event == f"{headline.summary}: {'; '.join(headline.clauses)}"
+    summary, _, clauses = event.partition(": ")
+    assert summary == "its Pod does not fit"
+    assert summary in headline.summary
+    assert set(clauses.split("; ")) <= set(headline.clauses)
     assert "another namespace" in event
     assert "secret" not in event

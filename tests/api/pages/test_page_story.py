@@ -157,7 +157,7 @@ def test_a_page_says_when_its_log_has_had_no_event_for_long(waiting: Api) -> Non
 
 
 def test_the_map_says_that_it_is_later_than_the_attempt(api: Api) -> None:
-    """A node has become free since the last attempt."""
+    """A node has become free since the last attempt. The headline and the map both count it."""
     nodes = [node(f"n{index}", gpu=8) for index in range(4)]
     holders = [pod(f"holder-{index}", gpu=8, node=f"n{index}") for index in range(2)]
     members = [pod(f"m{index}", gpu=8, group="g") for index in range(4)]
@@ -167,6 +167,6 @@ def test_the_map_says_that_it_is_later_than_the_attempt(api: Api) -> None:
     text = _text(api)
     told = api.get(f"{BOOK}/namespaces/default/podgroups/g/why")
     assert with_gpus(told["findings"][0]["clauses"][0]) in text
-    assert told["findings"][0]["clauses"][0].startswith("2 of the 4 Pods it needs fit, m2 does not")
-    assert f"as of position {api.served.cluster.position}; the answer above is that of the attempt" in text
+    assert told["findings"][0]["clauses"][0].startswith("it needs 4 nodes with 8 nvidia.com/gpu free, 3 have")
+    assert f"as of position {api.served.cluster.position}; its last attempt was at position" in text
     assert "There is room for 3." in text

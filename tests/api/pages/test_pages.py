@@ -17,6 +17,7 @@ from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame
 from ganger.api.pages.routes import ROWS
 from ganger.api.pages.words import short_time, with_gpus, with_times
+from ganger.domain.counterfactuals import search_budget
 from ganger.domain.explaining.figures import title
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -24,6 +25,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
+from ganger.queries.why.remedies import job_search
 from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class
 from ganger.worker.loop import Worker
@@ -158,7 +160,7 @@ def test_a_page_says_what_why_and_history_say(rejected: Api) -> None:
     (shape,) = told["shapes"]
     said = [
         told["verdict"],
-        f"Unschedulable: {told['findings'][0]['summary']} {told['cause']['text']}",
+        f"Unschedulable, and cannot start: {told['findings'][0]['summary']} {told['cause']['text']}",
         told["summary"],
         told["note"],
         told["proofBy"],
@@ -193,7 +195,8 @@ def _said_in(told: object) -> Iterator[str]:
             yield from _said_in(each)
     elif isinstance(told, dict):
         for name, each in told.items():
-            if name not in LEFT_OUT and not (name == "message" and "children" in told):
+            is_in_parts = name == "text" and told.keys() >= {"summary", "clauses"}
+            if name not in LEFT_OUT and not is_in_parts and not (name == "message" and "children" in told):
                 yield from _said_in(each)
 
 
@@ -201,7 +204,7 @@ def _missing(told: object, page: Page) -> list[str]:
     """The texts of an explanation that its page shows neither above nor below the history."""
     above, _, history = page.text.partition(" History position time what happened ")
     assert history
-    shown = f"{above} {history.rpartition(' JSON ')[2]}".replace("; ", " ")
+    shown = f"{above} {history.partition(' every node JSON ')[2]}".replace("; ", " ")
     return [text for text in dict.fromkeys(_said_in(told)) if not _is_on(shown, text)]
 
 
@@ -323,6 +326,15 @@ def test_a_page_is_whole_when_the_search_for_help_is_refused(
 ) -> None:
     monkeypatch.setattr(frame, "run_in_threadpool", Mock(side_effect=TooManyRequests("the server is busy")))
     assert "This is not known: the server is busy" in _page(rejected, f"/ui{GANG}").text
+
+
+def test_a_failed_search_is_noted(rejected: Api, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (KeyError,))
+    monkeypatch.setattr(job_search, "help_on", Mock(side_effect=KeyError("a fault")))
+    failures = rejected.get(f"{BOOK}{GANG}/why")["wouldHelpFailures"]
+    helps = _page(rejected, f"/ui{GANG}").text.partition("Would help")[2]
+    assert failures
+    assert all(each in helps for each in failures)
 
 
 def test_the_first_page_cannot_tell_while_the_server_is_busy(

@@ -7,7 +7,7 @@ from typing import Literal, NamedTuple
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
-from playwright.sync_api import Browser, Page
+from playwright.sync_api import Browser, Page, expect
 
 from ganger.live.reading.files import Tally, opened_source
 from ganger.live.reading.following import follow
@@ -21,7 +21,7 @@ from support.running.tokens import token_of, write_tokens
 from support.suite.rounds import sample
 
 INCIDENTS = REPO / "examples" / "incidents"
-TREE, GANG = "part-too-big", "too-few-gpus"
+TREE, GANG, RACK = "part-too-big", "too-few-gpus", "full-rack"
 
 QUEUES = INCIDENTS.parent / "clusters" / "kueue-lent.json"
 PAGES = [
@@ -67,10 +67,10 @@ CUT_OFF = """() => [...document.querySelectorAll("body *")]
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A server with two incidents, each as a cluster, and a cluster with queues."""
+    """A server with three incidents, each as a cluster, and a cluster with queues."""
     folder = tmp_path_factory.mktemp("served")
     with closing(open_store(str(folder / "ganger.db"), create=True)) as store:
-        for name in (TREE, GANG):
+        for name in (TREE, GANG, RACK):
             with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
                 import_log(store, name, log)
         clock = VirtualClock(0)
@@ -178,16 +178,46 @@ def _findings(page: Page) -> list[str]:
     return [f"{each['id']}: {node['html'][:200]}" for each in found for node in each["nodes"][:2]]
 
 
-def test_on_a_phone_the_reason_comes_first_then_what_would_help_without_scripts(
-    chromium: Browser, url: str
+@pytest.mark.parametrize(("width", "height"), [(1280, 720), (390, 664)], ids=["laptop", "phone"])
+def test_the_outlook_and_the_first_remedy_need_no_scrolling_and_no_script(
+    chromium: Browser, url: str, width: int, height: int
 ) -> None:
-    size = {"width": 390, "height": 844}
+    """The height of the phone is what its browser leaves for the page."""
+    outlooks = {
+        WAITING: "cannot start",
+        f"/clusters/{GANG}/ui/namespaces/research/pods/llama-pretrain-0": "cannot start",
+        f"/clusters/{TREE}/ui/namespaces/agents/compositepodgroups/ray-ppo": "cannot start",
+        "/clusters/queues/ui/namespaces/research/jobs/train": "it waits",
+    }
+    size = {"width": width, "height": height}
     with chromium.new_context(viewport=size, java_script_enabled=False, base_url=url) as context:
         page = context.new_page()
+        for path, outlook in outlooks.items():
+            page.goto(path)
+            assert not page.get_by_text("Looking for what would help").is_visible()
+            verdict = page.locator(".verdict:visible")
+            assert outlook in verdict.inner_text().lower()
+            result = page.locator(".helps li > .faint").first  # it ends the sentence of the remedy
+            above, below = verdict.bounding_box(), result.bounding_box()
+            assert above["y"] < below["y"] < height - below["height"], path
+
+
+def test_further_remedies_unfold_without_scripts(chromium: Browser, url: str) -> None:
+    with chromium.new_context(java_script_enabled=False, base_url=url) as context:
+        page = context.new_page()
+        told = page.request.get(WAITING.replace("/ui/", "/ganger/v1/") + "/why").json()["wouldHelp"]
+        first = [each for each in told if each["level"] == 1]
+        assert 0 < len(first) < len(told)
         page.goto(WAITING)
-        assert not page.get_by_text("Looking for what would help").is_visible()
-        parts = [page.locator(each).first.bounding_box() for each in (".verdict", "dl", "section", "details")]
-        tops = [part["y"] for part in parts if part is not None]
-        assert len(tops) == len(parts)
-        assert tops == sorted(tops)
-        assert tops[1] < size["height"]
+        assert page.locator(".helps li:visible").count() == len(first)
+        page.locator(".help summary").click()
+        assert page.locator(".helps li:visible").count() == len(told)
+
+
+@pytest.mark.parametrize("width", [1280, 390])
+def test_the_outlook_is_that_of_the_search(chromium: Browser, url: str, width: int) -> None:
+    """Its running member has chosen a rack. Only the search shows that waiting is in vain there."""
+    with chromium.new_context(viewport={"width": width, "height": 720}, base_url=url) as context:
+        page = context.new_page()
+        page.goto(f"/clusters/{RACK}/ui/namespaces/vision/podgroups/allreduce")
+        expect(page.locator(".verdict:visible")).to_contain_text("cannot start")

@@ -18,6 +18,7 @@ from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common
 from ganger.domain.kube.kinds import kind_named, known_kind
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
@@ -339,11 +340,31 @@ def test_answers_keep_their_amounts_and_the_own_names(api: Api) -> None:
     assert whole["overtakenBy"][0]["object"] == f"Pod/{THEIRS}/twin-0"
     assert shown["overtakenBy"] == [each | hidden for each in whole["overtakenBy"]]
     assert (shown["object"], shown["shapes"]) == (whole["object"], whole["shapes"])
-    assert "delete a Pod in another namespace" in str(shown["wouldHelp"])
+    assert "delete a Job in another namespace" in str(shown["wouldHelp"])
     page = Page(api.client.get("/ui/namespaces/default/podgroups/train", headers=READER).text)
-    assert "a job in another namespace (6 cpu since" in page.text
     assert "a job in another namespace 6 cpu runs since" in page.text
     assert "PodBound in another namespace" in api.client.get("/ui/nodes/n1", headers=READER).text
+
+
+def test_the_line_and_the_rivals_have_no_name_of_another_namespace(api: Api) -> None:
+    theirs = {"namespace": THEIRS, "gpu": 8, "restartPolicy": "Never"}
+    first = [node("n1", gpu=8), pod("zzholder", node="n1", **theirs), pod("zzahead", **theirs)]
+    for objects in (first, [pod("mine", gpu=8)]):
+        api.served.cluster.apply(objects)
+        Worker(api.served.cluster).advance(api.clock, api.clock.now() + 20 * SECOND)
+    path, secrets = "/namespaces/default/pods/mine", secrets_of(api)
+    whole, shown = (api.get(f"{BOOK}{path}/why", **user)["wouldHelp"][0] for user in (ADMIN, READER))
+    assert (whole["subjects"], whole["rivals"]) == ([f"Pod/{THEIRS}/zzholder"], [f"Pod/{THEIRS}/zzahead"])
+    assert (shown["kind"], shown["rivals"]) == ("waitForJobs", ["Pod/(hidden)/(hidden)"])
+    page = Page(_checked(api, secrets, "GET", f"/ui{path}").text)
+    for text in ("it waits its turn, behind 1 job", shown["change"], f"tested alone: {shown['caveat']}"):
+        assert text in page.text
+    assert any("change=addNodes" in link for link in page.links)
+    for end in ("/why", "/whatif?change=addNodes", "/whatif?change=waitForJobs"):
+        assert _checked(api, secrets, "GET", f"{BOOK}{path}{end}").is_success
+    assert (
+        shown["caveat"] in Page(_checked(api, secrets, "GET", f"/ui{path}/whatif?change=addNodes").text).text
+    )
 
 
 def test_own_manifests_stay_as_they_are(api: Api) -> None:
