@@ -1,5 +1,6 @@
 """The demo: a real GPU cluster's trace through an embedded store, and what can be asked afterwards; then
-trees of groups in the racks of a real network; then a report on the trace. All of it fits in 80 lines.
+trees of groups in the racks of a real network; then a report on the trace. All of it fits in 80 lines,
+also at 80 columns.
 
 Exits with 0 only if every step held: all gangs started, the one that waited longest is explained as
 of its first rejection, the chain is unbroken, and of the two trees the one that has to started and the
@@ -38,8 +39,8 @@ HELD, NOT_PLACED = 0, 1
 def main() -> int:
     """Run the demo in the current folder; 0 if all of it held."""
     print(
-        f"Trace {TRACE.name} on {NODES} of its nodes (8 GPUs each), its jobs arriving {SPEEDUP} times as\n"
-        f"fast as recorded, in virtual time, through the SQLite store {STORE}.",
+        f"Trace {TRACE.name} on {NODES} of its nodes (8 GPUs each), in the store {STORE}.\n"
+        f"Its jobs arrive {SPEEDUP} times as fast as recorded, in virtual time.",
         flush=True,
     )
     summary = simulate_trace()
@@ -56,17 +57,16 @@ def main() -> int:
             NOT_PLACED,
             ("why", kind, name, "--at", at_first),
         ),
-        ("What happened to it then?", HELD, ("history", kind, name, "--story")),
         ("Is the event log intact?", HELD, ("log", "verify")),
     )
     if not _ask(steps, ["--store", STORE]) or not _racks():
         return 1
     print(
         "\nAll checks passed. Try next:\n"
-        f"  .venv/bin/ganger --store {STORE} why {kind} {name} --at {at_first} --level 2\n"
-        f"  .venv/bin/ganger --store {STORE} replay  # makes all decisions again, and compares them\n"
+        f"  .venv/bin/ganger --store {STORE} history {kind} {name} --story\n"
+        f"  .venv/bin/ganger --store {STORE} replay  # decides all again, and compares\n"
         f"  .venv/bin/ganger --store {STORE} serve\n"
-        f"  # and open http://127.0.0.1:8470/ui?at={at_first}, the moment at which {name} began to wait"
+        f"  # and open http://127.0.0.1:8470/ui?at={at_first}, when {name} began to wait"
     )
     report = ("report", "--by", "size")
     question = "Where did the GPUs and the waiting go?"
@@ -88,8 +88,8 @@ def _racks() -> bool:
     """The second act: two trees of groups on the hosts of a real network; whether it went as expected."""
     hosts = list(nodes())
     print(
-        f"\nSecond act: {len(hosts)} hosts of a real GPU cluster with their switches. Two jobs of three\n"
-        "replicas, each replica to be in one rack, and all of them below one aggregation switch.",
+        f"\nSecond act: {len(hosts)} hosts of a real GPU cluster, and two jobs of three replicas.\n"
+        "Each replica must be in one rack, and all below one aggregation switch.",
         flush=True,
     )
     settings = Settings(store=STORE, cluster=RACKS)
