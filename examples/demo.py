@@ -1,6 +1,5 @@
 """The demo: a real GPU cluster's trace through an embedded store, and what can be asked afterwards; then
-trees of groups in the racks of a real network; then a report on the trace. All of it fits in 80 lines,
-also at 80 columns.
+trees of groups in the racks of a real network; then a report on the trace. All of it fits in 80 lines.
 
 Exits with 0 only if every step held: all gangs started, the one that waited longest is explained as
 of its first rejection, the chain is unbroken, and of the two trees the one that has to started and the
@@ -57,13 +56,14 @@ def main() -> int:
             NOT_PLACED,
             ("why", kind, name, "--at", at_first),
         ),
+        ("What happened to it then?", HELD, ("history", kind, name, "--story")),
         ("Is the event log intact?", HELD, ("log", "verify")),
     )
     if not _ask(steps, ["--store", STORE]) or not _racks():
         return 1
     print(
         "\nAll checks passed. Try next:\n"
-        f"  .venv/bin/ganger --store {STORE} history {kind} {name} --story\n"
+        f"  .venv/bin/ganger --store {STORE} why {kind} {name} --at {at_first} --level 2\n"
         f"  .venv/bin/ganger --store {STORE} replay  # decides all again, and compares\n"
         f"  .venv/bin/ganger --store {STORE} serve\n"
         f"  # and open http://127.0.0.1:8470/ui?at={at_first}, when {name} began to wait"

@@ -71,7 +71,8 @@ def _clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
         group = Ref.of(answer.cause.path[-1])
         if group.kind != "Pod" and group.subject != answer.object.subject:
             title = answer.title_of(group.subject, f"{group.kind} {group.name}")
-            return (f"{title}: {main.clauses[0]}", *main.clauses[1:])
+            own = next((each for each in main.clauses if each in answer.cause.clauses), main.clauses[0])
+            return tuple(f"{title}: {each}" if each == own else each for each in main.clauses)
     return main.clauses
 
 

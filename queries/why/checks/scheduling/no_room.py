@@ -69,7 +69,7 @@ class NoRoom(Check):
             clauses = (*clauses, (f"{system.system} has admitted it{_to_flavors(case)}",))
         never = never_fits(case.state, unit.pods, unit.group) or never_fits_whole(case)
         if never and (too_large := too_large_for_domains(case.state, unit.pods, unit.group)):
-            clauses = (*clauses[:1], too_large, *clauses[1:])
+            clauses = (too_large, *clauses)
         found = Finding(
             code=f"scheduling.{code}",
             status=status,
