@@ -32,6 +32,7 @@ from ganger.queries.why.case.job_size import (
     lower_where_set,
 )
 from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
+from ganger.queries.why.checks.awaited.ending_jobs import makes_room_for_itself
 from ganger.queries.why.checks.awaited.standstill import ending
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.queries.why.remedies.groups_of_jobs import at_source
@@ -47,15 +48,22 @@ def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
     whole = replace(together(*distinct.values()), evicts=found.evicts)
     if any(each.kind == "resubmit" for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
-    return with_victims(case, whole)
+    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or makes_room_for_itself(case))
+    return with_victims(case, whole, are_examples=is_one_by_one)
 
 
-def with_victims(case: Case, remedy: Remedy, jobs: Sequence[Ref] = ()) -> Remedy:
-    """`remedy`, which says that it preempts `jobs`; without those, the jobs of the Pods that it evicts."""
+def with_victims(
+    case: Case, remedy: Remedy, jobs: Sequence[Ref] = (), *, are_examples: bool = False
+) -> Remedy:
+    """`remedy`, which says that it preempts `jobs`; without those, the jobs of the Pods that it evicts.
+
+    The victims `are_examples` if the scheduler preempts for each Pod by itself, unlike a trial.
+    """
     victims = (case.state.pods[key] for key in remedy.evicts if key in case.state.pods)
     if not (jobs := jobs or _jobs_of(case, victims)):
         return remedy
-    return replace(remedy, phrase=(*remedy.phrase, " (preempts ", *few_of((ref,) for ref in jobs), ")"))
+    preempts = " (preempts jobs such as " if are_examples else " (preempts "
+    return replace(remedy, phrase=(*remedy.phrase, preempts, *few_of((ref,) for ref in jobs), ")"))
 
 
 def _jobs_of(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
