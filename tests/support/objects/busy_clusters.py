@@ -41,14 +41,24 @@ class BusyJob(NamedTuple):
     has_init_container: bool
     is_gang: bool
     needs_rack: bool
+    is_service: bool = False
 
     @property
     def subject(self):
-        return f"Job/{self.team}/{self.name}"
+        return f"{'Deployment' if self.is_service else 'Job'}/{self.team}/{self.name}"
 
     @property
     def total(self):
         return Counter({name: amount * self.pods for name, amount in self.requests.items()})
+
+
+class Progress(NamedTuple):
+    """What `job` has got: the quota of a `flavor`, and `nodes`. Its time limit ends at `ends_s`."""
+
+    job: BusyJob
+    flavor: str | None
+    nodes: list[str]
+    ends_s: int | None = None
 
 
 def busy_clusters(*, waiting=(2, 5, 12, 40), **options):
@@ -61,28 +71,32 @@ class BusyCluster:
     """The `objects` of a cluster in which the jobs `waiting` have not started, the oldest first.
 
     The seed decides whether it has `kueue`, if that is None. Only a cluster without Kueue has native `gangs`.
+    With `lifetimes`, some running jobs have time limits, and some are Deployments outside Kueue.
+    Without `messages`, the scheduler gives no reasons. `progress` has all jobs by subject, the oldest first.
     """
 
-    def __init__(self, seed, *, waiting=12, kueue=None, gangs=True):
-        self._call = f"BusyCluster({seed}, {waiting=}, {kueue=}, {gangs=})"
+    def __init__(self, seed, *, waiting=12, kueue=None, gangs=True, lifetimes=False, messages=True):
+        self._call = f"BusyCluster({seed}, {waiting=}, {kueue=}, {gangs=}, {lifetimes=}, {messages=})"
         self._random = random = Random(seed)
+        self._service_share = random.choice([0, 0.15, 0.6]) if lifetimes else 0
+        self._limit_share = random.choice([0, 0.7, 1]) if lifetimes else 0
         self.has_kueue = random.random() < 0.5 if kueue is None else kueue
         self._has_gangs = gangs and not self.has_kueue
-        self.objects, self.waiting, self._seconds = [], [], 0
+        self.objects, self.waiting, self.progress, self._seconds = [], [], {}, 0
         self._pools = sorted(random.sample(sorted(POOLS), random.randint(1, len(POOLS))))
         self._tainted = random.choice([None, *self._pools])
-        self._nodes, self._free = {}, {}
+        self.nodes, self._free = {}, {}
         self._add_nodes()
-        self._has_cohort = random.random() < 0.6
-        self._strict = {team for team in TEAMS if random.random() < 0.2}
-        self._quota = {(team, pool): self._draw_quota(pool) for team in TEAMS for pool in self._pools}
-        self._used = {key: Counter() for key in self._quota}
+        self.has_cohort = random.random() < 0.6
+        self.strict = {team for team in TEAMS if random.random() < 0.2}
+        self.quota = {(team, pool): self._draw_quota(pool) for team in TEAMS for pool in self._pools}
+        self._used = {key: Counter() for key in self.quota}
         self._without_quota = {team: [] for team in TEAMS}
-        self._refusals = []
+        self._refusals, self.reclaim = [], {}
         while len(self.waiting) < waiting:
             self._seconds += 1
             self._submit(self._draw_job())
-        for job, refusal in self._refusals:
+        for job, refusal in self._refusals if messages else ():
             refusal["message"] = self._shortages(job)
         if self.has_kueue:
             self._add_queues()
@@ -127,7 +141,7 @@ class BusyCluster:
                 name, labels = f"{pool}-n{number}", {POOL: pool, RACK: f"{pool}-r{number // in_rack}"}
                 taints = [DEDICATED] if pool == self._tainted else []
                 self._add(node(name, cpu=str(size["cpu"]), gpu=size[GPU], labels=labels, taints=taints))
-                self._nodes[name], self._free[name] = labels, Counter(size)
+                self.nodes[name], self._free[name] = labels, Counter(size)
 
     def _draw_job(self):
         random = self._random
@@ -147,11 +161,31 @@ class BusyCluster:
             needs_rack=is_gang and random.random() < 0.4,
         )
 
-    def _pools_for(self, job):
+    def pools_for(self, job):
         allowed = (pool for pool in self._pools if job.tolerates or pool != self._tainted)
         return [pool for pool in allowed if job.pool in (None, pool)]
 
+    def _happens(self, share):
+        return share > 0 and self._random.random() < share
+
+    def _deploy(self, job):
+        """Add `job` as a Deployment if all its Pods fit. Return whether they do."""
+        if not (nodes := self._place(job._replace(is_gang=True))):
+            return False
+        template = {"metadata": {"labels": {"app": job.name}}, "spec": _pod_spec(job)}
+        spec = {"replicas": job.pods, "selector": {"matchLabels": {"app": job.name}}, "template": template}
+        fields = {"spec": spec, "status": {"replicas": job.pods, "readyReplicas": job.pods}}
+        owner = self._new("apps/v1", "Deployment", job.name, job.team, **fields)
+        self._add_pods(
+            job, owned(self._new("apps/v1", "ReplicaSet", job.name, job.team, **fields), owner), nodes
+        )
+        self.progress[job.subject] = Progress(job, None, nodes)
+        return True
+
     def _submit(self, job):
+        service = job._replace(is_service=True, is_gang=False, needs_rack=False)
+        if self._happens(self._service_share) and self._deploy(service):
+            return
         flavor = self._admit(job) if self.has_kueue else None
         is_held, placed = self.has_kueue and flavor is None, job._replace(pool=flavor or job.pool)
         spec = {"parallelism": job.pods, "completions": job.pods, "suspend": is_held}
@@ -164,15 +198,20 @@ class BusyCluster:
             owner["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
             owned(self._workload(job, flavor), owner)
         nodes = [] if is_held else self._place(placed)
+        self.progress[job.subject], labels = Progress(job, flavor, nodes), {}
+        if len(nodes) == job.pods and self._happens(self._limit_share):
+            spec["activeDeadlineSeconds"] = limit = self._random.randint(1, 24) * 3600
+            self.progress[job.subject] = Progress(job, flavor, nodes, _START_S + self._seconds + limit)
+            labels = {"labels": {"batch.kubernetes.io/job-name": job.name}}
         if not is_held:
-            self._add_pods(placed, owner, nodes)
+            self._add_pods(placed, owner, nodes, **labels)
         if len(nodes) < job.pods:
             self.waiting.append(job)
 
     def _place(self, job):
         """The nodes of its Pods. A Job that is no gang can get fewer nodes than it needs."""
-        pools, domains = self._pools_for(job), {}
-        for name, labels in self._nodes.items():
+        pools, domains = self.pools_for(job), {}
+        for name, labels in self.nodes.items():
             if labels[POOL] in pools:
                 places = min(self._free[name][each] // amount for each, amount in job.requests.items())
                 domains.setdefault(labels[RACK] if job.needs_rack else "", []).extend([name] * places)
@@ -183,7 +222,7 @@ class BusyCluster:
             self._free[name] -= job.requests
         return places[: job.pods]
 
-    def _add_pods(self, job, owner, nodes):
+    def _add_pods(self, job, owner, nodes, **metadata):
         priority = {"priority": 0}
         if job.is_urgent:
             priority = {"priority": 100, "priorityClassName": "calm", "preemptionPolicy": "Never"}
@@ -196,32 +235,33 @@ class BusyCluster:
             spec, status = _pod_spec(job) | priority, {"phase": "Pending", "conditions": [refusal]}
             if number < len(nodes):
                 spec["nodeName"], status = nodes[number], {"phase": "Running", "startTime": self._now}
-            owned(self._new("v1", "Pod", f"{job.name}-{number}", job.team, spec=spec, status=status), owner)
+            member = self._new("v1", "Pod", f"{job.name}-{number}", job.team, spec=spec, status=status)
+            owned(member, owner)["metadata"] |= metadata
 
     def _shortages(self, job):
         """kube-scheduler's message, but only with the resources. For a gang, nodes lack the sum."""
         asked = job.total if job.is_gang else job.requests
         lacking = Counter(name for free in self._free.values() for name in asked - free)
         reasons = ", ".join(sorted(f"{nodes} Insufficient {name}" for name, nodes in lacking.items()))
-        return f"0/{len(self._nodes)} nodes are available: {reasons}."
+        return f"0/{len(self.nodes)} nodes are available: {reasons}."
 
     # Kueue
 
     def _draw_quota(self, pool):
         """The quotas of all teams can add up to less than the pool has, or to more."""
-        nodes = sum(labels[POOL] == pool for labels in self._nodes.values())
+        nodes = sum(labels[POOL] == pool for labels in self.nodes.values())
         share = max(nodes * self._random.choice([2, 3, 3, 4]) // 9, 1)
         return Counter({name: amount * share for name, amount in POOLS[pool].items()})
 
     def _has_quota(self, job, pool, teams):
         used = sum((self._used[team, pool] for team in teams), job.total)
-        return used <= sum((self._quota[team, pool] for team in teams), Counter())
+        return used <= sum((self.quota[team, pool] for team in teams), Counter())
 
     def _admit(self, job):
         """The flavor that the job gets; None if it waits."""
-        if not (job.team in self._strict and self._without_quota[job.team]):
-            for pool in self._pools_for(job):
-                if self._has_quota(job, pool, TEAMS if self._has_cohort else [job.team]):
+        if not (job.team in self.strict and self._without_quota[job.team]):
+            for pool in self.pools_for(job):
+                if self._has_quota(job, pool, TEAMS if self.has_cohort else [job.team]):
                     self._used[job.team, pool] += job.total
                     return pool
         self._without_quota[job.team].append(job)
@@ -229,7 +269,7 @@ class BusyCluster:
 
     def _workload(self, job, flavor):
         if flavor is None:
-            lacks = f"insufficient unused quota for {GPU} in flavor {self._pools_for(job)[0]}, 1 more needed"
+            lacks = f"insufficient unused quota for {GPU} in flavor {self.pools_for(job)[0]}, 1 more needed"
             text = f"couldn't assign flavors to pod set main: {lacks}"
             status = {"conditions": [self._condition("QuotaReserved", "False", "Pending", text)]}
         else:
@@ -248,24 +288,25 @@ class BusyCluster:
             taints = {"nodeTaints": [DEDICATED]} if pool == self._tainted else {}
             self._new(KUEUE, "ResourceFlavor", pool, spec={"nodeLabels": {POOL: pool}, **taints})
         for team in TEAMS:
-            flavors = [{"name": pool, "resources": _quotas(self._quota[team, pool])} for pool in self._pools]
+            flavors = [{"name": pool, "resources": _quotas(self.quota[team, pool])} for pool in self._pools]
             spec = {
                 "namespaceSelector": {},
-                "queueingStrategy": "StrictFIFO" if team in self._strict else "BestEffortFIFO",
+                "queueingStrategy": "StrictFIFO" if team in self.strict else "BestEffortFIFO",
                 "resourceGroups": [{"coveredResources": [GPU, "cpu"], "flavors": flavors}],
             }
-            if self._has_cohort:
+            if self.has_cohort:
                 spec["cohortName"] = "org"
                 if not self._would_reclaim(team):
-                    spec["preemption"] = {"reclaimWithinCohort": self._random.choice(["Any", "Never"])}
+                    self.reclaim[team] = self._random.choice(["Any", "Never"])
+                    spec["preemption"] = {"reclaimWithinCohort": self.reclaim[team]}
             self._new(KUEUE, "ClusterQueue", team, spec=spec)
             self._new(KUEUE, "LocalQueue", "main", team, spec={"clusterQueue": team})
 
     def _would_reclaim(self, team):
         return any(
-            self._used[team, pool][name] + amount <= self._quota[team, pool][name]
+            self._used[team, pool][name] + amount <= self.quota[team, pool][name]
             for job in self._without_quota[team]
-            for pool in self._pools_for(job)
+            for pool in self.pools_for(job)
             for name, amount in job.total.items()
             if not self._has_quota(job._replace(requests={name: job.requests[name]}), pool, TEAMS)
         )
@@ -277,7 +318,7 @@ def _quotas(amounts):
 
 def _pod_spec(job):
     """An init container requests more cpu than the main container, so it decides the Pod's request."""
-    cpu, fields = str(job.requests["cpu"]), {"restartPolicy": "Never"}
+    cpu, fields = str(job.requests["cpu"]), {"restartPolicy": "Always" if job.is_service else "Never"}
     if job.has_init_container:
         fields["initContainers"] = [{"name": "data", "image": "app", "resources": {"requests": {"cpu": cpu}}}]
         cpu = "500m"

@@ -1,0 +1,202 @@
+"""The advice of `why` on busy clusters agrees with plain sums and enumeration."""
+
+import re
+
+from hypothesis import example, given
+from hypothesis import strategies as st
+from msgspec import UNSET
+
+from ganger.domain.counterfactuals.search_budget import SearchBudget
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Outlook
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.queries.overview import unstarted_jobs
+from ganger.queries.why.answer.headline import headline_of
+from ganger.queries.why.question import why_job
+from support.comparing.busy_sums import BusySums
+from support.objects.busy_clusters import BusyCluster, busy_clusters
+from support.objects.small_clusters import RACK
+from support.questions.asking import case_of
+
+MOST_ENUMERATED = 5
+"""So many of the jobs ahead try all their placements on new nodes."""
+OPTIONS = {"lifetimes": True, "messages": False}
+
+
+def busy_cluster(seed, waiting):
+    return BusyCluster(seed, waiting=waiting, **OPTIONS)
+
+
+@given(busy_clusters(waiting=(1, 2, 5, 12), **OPTIONS), st.integers(0, 11))
+@example(busy_cluster(146, 5), 1)  # a Job with a higher priority that never preempts
+@example(busy_cluster(142, 5), 4)  # the same beside services
+@example(busy_cluster(90, 5), 1)  # the first flavor never has enough quota
+@example(busy_cluster(130, 5), 4)  # it lacks quota, and services fill its nodes
+@example(busy_cluster(503, 12), 2)  # a job ahead never gets quota
+@example(busy_cluster(78, 5), 1)  # an earlier job waits for another flavor
+@example(busy_cluster(193, 2), 1)  # an earlier job never fits beside the services
+@example(busy_cluster(462, 5), 4)  # a job that never runs has the quota of another
+@example(busy_cluster(111, 12), 3)  # the first flavor of a job has too small nodes
+@example(busy_cluster(742, 5), 2)  # the job ahead needs the quota of a job that never runs
+@example(busy_cluster(2377, 2), 1)  # a later flavor has too small nodes
+def test_the_advice_agrees_with_brute_force(busy, index):
+    own = busy.progress[busy.waiting[index % len(busy.waiting)].subject]
+    with case_of(busy.objects, own.job.subject) as case:
+        answer = why_job(case.cluster, case.ref, now=case.now, budget=SearchBudget(None))
+        listed = unstarted_jobs(case.cluster, case.state, case.now, None)
+    assert not answer.would_help_failures
+    for check in CHECKS:
+        check(busy, own, answer)
+    check_list(busy, listed)
+
+
+def running_jobs(busy):
+    """Return the subjects of the jobs that can end. The Pods of a Job that is no gang end one by one."""
+    return {subject for subject, each in busy.progress.items() if each.nodes and not each.job.is_service}
+
+
+def can_start(busy, waiting, deleted=()):
+    """Return True if the job starts after the running jobs have ended, and those that can start then.
+
+    A Job that is no gang gets by with one place. In a StrictFIFO queue, all jobs ahead must get quota first.
+    """
+    gone = {*running_jobs(busy), *deleted} - {waiting.job.subject}
+    if waiting.nodes:
+        return True
+    while True:
+        sums = BusySums(busy, gone)
+        starting = {each.job.subject for each in sums.waiting if is_next(sums, each)}
+        if waiting.job.subject in starting or not starting:
+            return bool(starting)
+        gone |= starting
+
+
+def is_next(sums, waiting):
+    job = waiting.job
+    if sums.is_held(waiting) and job.team in sums.busy.strict:
+        line = [each for each in sums.waiting if each.job.team == job.team and each.job.name <= job.name]
+        waiting = sums.after_kueue(line)[-1]
+        return bool(waiting.flavor) and sums.fits(waiting, 1)
+    return sums.fits(waiting, None if job.is_gang else 1)
+
+
+def needs_idle_quota(busy, own):
+    """Return True if the job, or one that it cannot pass, needs the quota of a job without running Pods."""
+    sums, empty, team = BusySums(busy, running_jobs(busy)), BusySums(busy, busy.progress), own.job.team
+    held = [each for each in sums.waiting if sums.is_held(each) and each.job.team == team]
+    jobs = (each.job for each in held if each == own or (team in busy.strict and is_ahead(busy, each, own)))
+    return any(empty.flavor_for(job, empty.used) and not sums.flavor_for(job, sums.used) for job in jobs)
+
+
+def is_ahead(busy, other, own):
+    return (not other.job.is_urgent, other.job.name) < (not own.job.is_urgent, own.job.name)
+
+
+def jobs_ahead(busy, own):
+    """Return the earlier or more urgent jobs that wait for the same quota or nodes, and can get them."""
+    sums, empty = BusySums(busy), BusySums(busy, busy.progress)
+    is_held, team = sums.is_held(own), own.job.team
+
+    def flavors(job):
+        return {pool for pool in busy.pools_for(job) if empty.flavor_for(job._replace(pool=pool), empty.used)}
+
+    def competes(other):
+        if is_held:
+            return other.job.team == team and (team in busy.strict or flavors(other.job) & flavors(own.job))
+        return set(sums.pools_of(other)) & set(sums.pools_of(own)) and can_start(busy, other)
+
+    return [e for e in sums.waiting if sums.is_held(e) == is_held and is_ahead(busy, e, own) and competes(e)]
+
+
+def after(busy, remedy, spared=None):
+    """Return the sums after `remedy`. Kueue preempts whole jobs, so their Pods stand for them."""
+    if remedy.kind == "addNodes":
+        return BusySums(busy, (), remedy.subjects[0].removeprefix("Node/"), remedy.for_job)
+    preempted = {f"Job/{key.rpartition('-')[0]}" for key in remedy.evicts}
+    return BusySums(busy, {*remedy.subjects, *preempted} - {spared})
+
+
+def remedies_of(answer, *kinds):
+    """Return the remedies of `kinds`, but for new nodes of a kind that the cluster lacks."""
+    return [each for each in answer.would_help if each.kind in kinds and "Node/new-1" not in each.subjects]
+
+
+def check_outlook(busy, own, answer):
+    """A job waits exactly if it can start, and then its first remedy is to wait."""
+    waits = can_start(busy, own)
+    if answer.outlook is Outlook.UNKNOWN:
+        assert needs_idle_quota(busy, own)
+        assert not remedies_of(answer, WAIT_FOR_JOBS)
+        return
+    if waits and not BusySums(busy, running_jobs(busy) - {own.job.subject}).fits(own):
+        assert answer.outlook is Outlook.WAITING  # it gets by with a few Pods at a time, or after an idle job
+        return
+    assert answer.outlook is (Outlook.WAITING if waits else Outlook.STUCK)
+    assert (headline_of(answer).state == "cannot start") != waits
+    assert answer.findings[0].summary.startswith("it waits") == waits
+    assert len(remedies_of(answer, WAIT_FOR_JOBS)) == waits
+    assert not waits or answer.would_help[0].kind == WAIT_FOR_JOBS
+
+
+def check_line(busy, own, answer):
+    """The wait gives the place in line, and a time only if nothing is left to chance."""
+    for wait in remedies_of(answer, WAIT_FOR_JOBS):
+        ahead = len(jobs_ahead(busy, own))
+        assert re.findall(r"behind (\d+) job", answer.findings[0].summary) == [str(ahead)][:ahead]
+        assert re.findall(r"it is (\d+)\w\w in line", wait.change) == [str(ahead + 1)][:ahead]
+        ends = [busy.progress[subject].ends_s for subject in wait.subjects]
+        has_time = not ahead and ends and all(ends)
+        assert wait.free_by == (rfc3339(max(ends) * SECOND) if has_time else UNSET)
+
+
+def check_jobs_in_the_way(busy, own, answer):
+    """The jobs to wait for or to delete are enough, and each of them is needed."""
+    for remedy in remedies_of(answer, WAIT_FOR_JOBS, "delete"):
+        if remedy.kind == WAIT_FOR_JOBS:
+            ending = running_jobs(busy) - {own.job.subject}
+            assert set(remedy.subjects) <= ending
+            assert remedy.subjects or BusySums(busy).fits(own) or not BusySums(busy, ending).fits(own)
+        if remedy.subjects and not remedy.remains:
+            assert after(busy, remedy).fits(own)
+            for spared in remedy.subjects:
+                others = set(remedy.subjects) - {spared}
+                assert not (after(busy, remedy, spared).fits(own) and can_start(busy, own, others)), spared
+
+
+def check_new_nodes(busy, own, answer):
+    """The job gets the fewest nodes of one kind. A second number serves the jobs ahead, too."""
+    numbers = range(1, own.job.pods + 1)
+    enough = (n for n in numbers for model in busy.nodes if BusySums(busy, (), model, n).fits(own))
+    least = None if BusySums(busy).is_held(own) else next(enough, None)
+    remedies = [each for each in remedies_of(answer, "addNodes") if each.proved]
+    assert least is None or [each.for_job for each in remedies] == [least]
+    for remedy in remedies:
+        model = remedy.subjects[0].removeprefix("Node/")
+        assert after(busy, remedy).fits(own)
+        assert (f"to rack {busy.nodes[model][RACK]}" in remedy.change) == own.job.needs_rack
+        for number in map(int, re.findall(r"(\d+) also serve", remedy.change)):
+            assert remedy.for_job < number < len(busy.nodes)
+            sums = BusySums(busy, (), model, number)
+            ahead = [each for each in sums.waiting if is_ahead(busy, each, own) and not sums.is_held(each)]
+            assert not sums.can_lose_room(own, ahead[:MOST_ENUMERATED])
+
+
+def check_rivals(busy, own, answer):
+    """No rival can spoil a tested remedy that names none. One that stops work in vain is a detail."""
+    for remedy in remedies_of(answer, WAIT_FOR_JOBS, "addNodes", "delete"):
+        if remedy.proved and not remedy.rivals:
+            sums = after(busy, remedy)
+            assert not sums.can_lose_room(own, [each for each in sums.waiting if each != own]), remedy.change
+    for remedy in answer.would_help:
+        if remedy.rivals and remedy.kind != WAIT_FOR_JOBS and (remedy.evicts or remedy.kind == "delete"):
+            assert remedy.level == 2
+
+
+def check_list(busy, listed):
+    """The list of all jobs does not tell a job to wait that cannot start."""
+    assert len(listed) == len(busy.waiting)
+    for each in listed:
+        if "waits its turn" in each.findings[0].summary:
+            assert can_start(busy, busy.progress[each.job.subject]), each.job.subject
+
+
+CHECKS = (check_outlook, check_line, check_jobs_in_the_way, check_new_nodes, check_rivals)
