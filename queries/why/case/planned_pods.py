@@ -17,7 +17,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
 from ganger.domain.state.gpu.minimum import leaders_are_enough
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
@@ -157,7 +157,9 @@ class _Planner:
             return PlannedJob(self._trial, None)
         priorities = [pod.spec.priority for pod in self._waiting]
         priorities += [pods["spec"]["priority"] for _, pods in sets]
-        gang = self._new_gang(number, min(priorities))
+        policies = {pod.spec.preemption_policy for pod in self._waiting}
+        policies |= {pods["spec"].get("preemptionPolicy", PREEMPT_LOWER) for _, pods in sets}
+        gang = self._new_gang(number, min(priorities), preempts=PREEMPT_LOWER in policies)
         group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
         if gang is None and group is not None:
             self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
@@ -277,7 +279,7 @@ class _Planner:
         spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
         return max(number - spare, 1)
 
-    def _new_gang(self, number: int, priority: int) -> str | None:
+    def _new_gang(self, number: int, priority: int, *, preempts: bool) -> str | None:
         """Add a gang for all Pods and return its key, unless they are one entity without it."""
         if not self._is_job or self._keeps_groups() or (number == 1 and not self._leaves):
             return None
@@ -287,7 +289,11 @@ class _Planner:
             "apiVersion": POD_GROUP.api_version,
             "kind": POD_GROUP.name,
             "metadata": {**metadata, "annotations": {SYSTEM: "ganger"}},  # so its Pods need not be alike
-            "spec": {"schedulingPolicy": {"gang": {"minCount": self._needed(number)}}, "priority": priority},
+            "spec": {
+                "schedulingPolicy": {"gang": {"minCount": self._needed(number)}},
+                "priority": priority,
+                "preemptionPolicy": PREEMPT_LOWER if preempts else "Never",
+            },
         }
         self._trial.assume([PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical(manifest)))])
         return f"{self._namespace}/{name}"

@@ -152,7 +152,7 @@ def fits_when_jobs_end(case: Case) -> bool | None:
         goes_on = makes_room_for_itself(case) and _has_places(
             case, demand._replace(needed=1, topology_key=None)
         )
-        return None if goes_on or _may_preempt(case, demand.priority) else False
+        return None if goes_on or _may_preempt(case, demand.priority, pods[0]) else False
     if (group := state.group_of(entity.name)) and group.topology_key and demand.topology_key is None:
         return None  # its running members have chosen a domain, which the count does not know
     is_plain = entity.is_pod or entity.kind == POD_GROUP
@@ -166,8 +166,9 @@ def makes_room_for_itself(case: Case) -> bool:
     return ends_one_by_one(case) and not is_gang
 
 
-def _may_preempt(case: Case, priority: int) -> bool:
-    return min((*case.state.bound_priorities, *case.state.group_priorities), default=priority) < priority
+def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
+    lowest = min((*case.state.bound_priorities, *case.state.group_priorities), default=priority)
+    return lowest < priority and pod.spec.preemption_policy != "Never"
 
 
 def _has_places(case: Case, demand: Demand) -> bool:
