@@ -124,6 +124,11 @@ class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
     taint: Taint | None = None
     resources: tuple[ResourceGrade, ...] = ()
 
+    @property
+    def can_serve(self) -> bool:
+        """Whether the flavor has enough quota if no other Workload uses any."""
+        return self.out is None and all(each.request <= each.most for each in self.resources)
+
 
 class Admission(msgspec.Struct, frozen=True, kw_only=True):
     """What Kueue would do with a Workload now. "admitted" is: it gets or has quota; `checks` may remain.

@@ -49,7 +49,7 @@ def _nearest(queued: QueuedWorkload, pod_set: str, group: ResourceGroup) -> str:
     tried = (
         each for each in queued.admission.grades if each.pod_set == pod_set and each.flavor in group.flavors
     )
-    best = min(tried, key=lambda each: (not each.chosen, each.out is not None), default=None)
+    best = min(tried, key=lambda each: (not each.can_serve, not each.chosen, bool(each.out)), default=None)
     return group.flavors[0] if best is None else best.flavor
 
 
