@@ -20,6 +20,7 @@ from ganger.queries.why.checks.awaited.ending_jobs import (
     Waiting,
     can_end,
     ending_pods,
+    has_nodes_of_flavors,
     makes_room_for_itself,
     running_job_of,
 )
@@ -37,7 +38,10 @@ def search_wait(
         return Waiting.NOT_TESTED, None
     if (wait := _wait_for_jobs(case, findings, budget)) is not None and not wait.remains:
         return Waiting.HELPS if wait.proved else Waiting.NOT_TESTED, wait
-    if not makes_room_for_itself(case) and JobSearch(case, budget).never_gets_nodes():
+    queued, goes_on = queued_workload(case), makes_room_for_itself(case)
+    if goes_on and queued is not None and not queued.has_reservation:
+        goes_on = bool(has_nodes_of_flavors(queued))
+    if not goes_on and JobSearch(case, budget).never_gets_nodes():
         return Waiting.IN_VAIN, None
     has_reserved_nodes = case.state.gpu.holds or case.state.nominated
     return Waiting.NOT_TESTED if has_reserved_nodes else Waiting.UNKNOWN, None

@@ -132,7 +132,7 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
-        return _has_quota(queued) and _has_nodes_of_flavors(queued)
+        return _has_quota(queued) and has_nodes_of_flavors(queued)
     state, unit = case.state, case.unit
     entity = None if unit is None else unit.entity
     if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):
@@ -210,7 +210,7 @@ def _has_quota(queued: "QueuedWorkload") -> bool | None:
     )
 
 
-def _has_nodes_of_flavors(queued: "QueuedWorkload") -> bool | None:
+def has_nodes_of_flavors(queued: "QueuedWorkload") -> bool | None:
     """Too few nodes prove nothing: an autoscaler acts only once the job has its quota."""
     fits = (any(_has_places(queued.case, need) for need in needs) for needs in _needs_by_pod_set(queued))
     return all(fits) or None
@@ -223,7 +223,7 @@ def _needs_by_pod_set(queued: "QueuedWorkload") -> Iterator[list[Demand]]:
     for pods in queued.workload.pod_sets:
         grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.out is None)
         flavors = [[queued.objects.flavors[each.flavor]] for each in grades] or [[]]
-        needed = pods.min_count or pods.count
+        needed = 1 if makes_room_for_itself(queued.case) else pods.min_count or pods.count
         yield [
             Demand(((shape_in_flavors(pods, each), needed),), needed, 0, "", pods.required_topology)
             for each in flavors
