@@ -256,6 +256,7 @@ def _of_new_kind(
     for shape in context.shapes:
         labels |= labels_for(shape)
     every = [context.state.nodes.facts(name) for name in context.state.nodes.names()]
+    every = [each for each in every if labels.items() <= each.labels.items()] or every
     sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
     size = min(sizes, key=lambda each: _distance(asked, each), default=Counter({PODS: most}))
     lacking = {name: round_quota(name, asked[name]) for name in sorted(asked - size, key=scarce_first)}
