@@ -132,7 +132,7 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
-        return _has_quota(queued) and has_nodes_of_flavors(queued)
+        return not queued.lasting_blocker and _has_quota(queued) and has_nodes_of_flavors(queued)
     state, unit = case.state, case.unit
     entity = None if unit is None else unit.entity
     if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):

@@ -24,14 +24,15 @@ class QueueTurnCheck(Check):
             or queued.admission.outcome != "waits"
         ):
             return
-        if (ahead := queued.admission.ahead) is not None:
+        if (ahead := queued.lasting_blocker or queued.admission.ahead) is not None:
             name = queued.queue.name
             clauses: list[Phrase] = [
                 (queued.job_of(ahead), f" is ahead of it in ClusterQueue {name}"),
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
-            found = kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=True)
+            passes = queued.lasting_blocker is None
+            found = kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=passes)
             yield behind(case, found, queued.job_of(ahead))
         for key in queued.admission.blocked_by[:_NAMED]:
             head = queued.objects.workloads[key]
