@@ -174,11 +174,13 @@ def _overtakers(case: Case, main: Finding) -> str:
         from ganger.domain.quota.objects import total_request
 
         own, resource = queued.workload, scarcest_resource(queued) or ""
+        flavors = queued.usable_flavors(own)
         count = sum(
             each.created_us > own.created_us and each.priority <= own.priority
             for each in queued.objects.workloads.values()
             if each.reservation and each.reservation.cluster_queue == queued.admission.cluster_queue
             if total_request(each.pod_sets, resource)
+            if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
         )
     else:
         wait, entity = case.once(wait_in), None if case.unit is None else case.unit.entity

@@ -166,6 +166,11 @@ def makes_room_for_itself(case: Case) -> bool:
     return ends_one_by_one(case) and not is_gang
 
 
+def may_get_nodes(case: Case, demand: Demand, pod: Pod) -> bool:
+    """Return False if Pods that never end leave too little for `demand`, which `pod` is part of."""
+    return _has_places(case, demand) or _may_preempt(case, demand.priority, pod)
+
+
 def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
     lowest = min((*case.state.bound_priorities, *case.state.group_priorities), default=priority)
     return lowest < priority and pod.spec.preemption_policy != "Never"

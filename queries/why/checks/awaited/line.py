@@ -15,6 +15,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.ending_jobs import may_get_nodes
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 
 if TYPE_CHECKING:
@@ -81,16 +82,19 @@ def _for_nodes(case: Case, resource: str | None) -> Line | None:
     asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
     allowed, known = eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
 
-    def competes(demand: Demand) -> bool:
+    def competes(waiting: Entity | Pod, demand: Demand) -> bool:
         if demand not in known:
             shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
             shares_nodes = any((eligibility(usage, shape).allowed & allowed).any() for shape in shapes)
             has_devices = bool(state.devices.classes)
             known[demand] = shares_nodes and (has_devices or empty.may_hold(demand))
-        return known[demand]
+        pod = waiting if isinstance(waiting, Pod) else next(state.pending_of(waiting))
+        return known[demand] and (bool(state.devices.classes) or may_get_nodes(case, demand, pod))
 
     others = [
-        (place_in_line(case, each), each) for each, demand in waiting_rivals(state, own) if competes(demand)
+        (place_in_line(case, each), each)
+        for each, demand in waiting_rivals(state, own)
+        if competes(each, demand)
     ]
     others.sort(key=lambda each: each[0])
     place = place_in_line(case, own)
@@ -116,18 +120,22 @@ def _in_kueue(queued: "QueuedWorkload") -> Line | None:
     objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
         return None
-    graded = (each for grade in queued.admission.grades for each in grade.resources)
-    most = max(each.most for each in graded if each.pair.resource == resource)
+    flavors = queued.usable_flavors(queued.workload)
     own = {queued.workload.key, *(each.key for each in queued.siblings)}
+
+    def competes(other: KueueWorkload) -> bool:
+        if queue.queueing_strategy == "StrictFIFO":
+            return True
+        if not total_request(other.pod_sets, resource):
+            return False
+        theirs = queued.usable_flavors(other)
+        return theirs is None or bool(theirs & flavors if flavors else theirs)
 
     def waiting() -> Iterator[KueueWorkload]:
         for each in objects.workloads.values():
             if each.reservation or each.finished or each.key in own or queue_of(objects, each) is not queue:
                 continue
-            competes = (
-                queue.queueing_strategy == "StrictFIFO" or 0 < total_request(each.pod_sets, resource) <= most
-            )
-            if competes and not any(workload_stops(objects, each)):
+            if not any(workload_stops(objects, each)) and competes(each):
                 yield each
 
     place, others = place_of(queued.workload), sorted(waiting(), key=place_of)
