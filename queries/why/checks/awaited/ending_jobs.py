@@ -195,41 +195,43 @@ def _room_when_jobs_end(case: Case) -> FreeRoom:
 
 
 def _has_quota(queued: "QueuedWorkload") -> bool | None:
+    """Return None if it needs the quota of a job whose Pods all wait, since that job may never run."""
     case, tree, queue = queued.case, queued.tree, queued.queue
     if queue is None:
         return None
 
-    def bound_pods(workload: str) -> Iterator[Pod]:
-        return map(case.state.pods.__getitem__, case.state.members_of(workload).bound)
+    def will_end(workload: str, with_idle: bool) -> bool:
+        members = case.state.members_of(workload)
+        if members.created and not members.bound:
+            return with_idle
+        return all(pod_ends(case, case.state.pods[key]) for key in members.bound)
 
-    def free_quota(case: Case) -> Mapping[object, int]:
+    def free_quota(with_idle: bool) -> Mapping[object, int]:
         holders = tree.holders(tree.path(queue.node)[-1])
-        ending = [each for each in holders if all(pod_ends(case, pod) for pod in bound_pods(each.key))]
-        with tree.without(ending):
+        with tree.without([each for each in holders if will_end(each.key, with_idle)]):
             return {pair: tree.free(queue.node, pair) for pair in queue.quotas}
 
-    free = case.once_for_all(free_quota, (_has_quota, queue.name))
+    def is_enough(*, with_idle: bool) -> bool:
+        free = case.once_for_all(lambda _: free_quota(with_idle), (_has_quota, queue.name, with_idle))
+        return any(all(one.request <= free.get(one.pair, 0) for one in each.resources) for each in grades)
+
     grades = [each for each in queued.failed_grades if each.out is None]
-    return not grades or any(
-        all(one.request <= free.get(one.pair, 0) for one in each.resources) for each in grades
-    )
+    if not grades or is_enough(with_idle=False):
+        return True
+    return None if is_enough(with_idle=True) else False
 
 
 def has_nodes_of_flavors(queued: "QueuedWorkload") -> bool | None:
     """Too few nodes prove nothing: an autoscaler acts only once the job has its quota."""
-    fits = (any(_has_places(queued.case, need) for need in needs) for needs in _needs_by_pod_set(queued))
-    return all(fits) or None
+    return all(_has_places(queued.case, need) for need in _needs_of_pod_sets(queued)) or None
 
 
-def _needs_by_pod_set(queued: "QueuedWorkload") -> Iterator[list[Demand]]:
-    """Yield for each pod set what it needs of the nodes of each flavor that it may get."""
+def _needs_of_pod_sets(queued: "QueuedWorkload") -> Iterator[Demand]:
+    """Yield for each pod set what it needs of the nodes of the first flavor that can serve it."""
     from ganger.queries.why.case.kueue.placing import shape_in_flavors
 
     for pods in queued.workload.pod_sets:
-        grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.out is None)
-        flavors = [[queued.objects.flavors[each.flavor]] for each in grades] or [[]]
+        grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.can_serve)
+        shape = shape_in_flavors(pods, [queued.objects.flavors[each.flavor] for each in grades][:1])
         needed = 1 if makes_room_for_itself(queued.case) else pods.min_count or pods.count
-        yield [
-            Demand(((shape_in_flavors(pods, each), needed),), needed, 0, "", pods.required_topology)
-            for each in flavors
-        ]
+        yield Demand(((shape, needed),), needed, 0, "", pods.required_topology)
