@@ -132,11 +132,12 @@ class _RemedyTests:
     def _with_wait(self) -> list[Finding]:
         """Return the findings with one remedy to wait, for all stages, in place of those of the checks."""
         case, findings = self._case, self._findings
-        if (
-            may_only_wait(findings)
-            and not cannot_start(case, findings)
-            and not self._waits_for_stuck_member()
-        ):
+        if findings and cannot_start(case, findings):
+            return [
+                replace(each, remedies=tuple(one for one in each.remedies if one.kind != WAIT_FOR_JOBS))
+                for each in findings
+            ]
+        if may_only_wait(findings) and not self._waits_for_stuck_member():
             from ganger.queries.why.remedies.waiting import search_wait
 
             with self._searching("jobs to wait for"):
