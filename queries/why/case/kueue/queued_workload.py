@@ -12,7 +12,6 @@ from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Ref, few_of
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade, Settlement
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
-from ganger.domain.quota.order import place_of
 from ganger.domain.quota.settle import settle
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
@@ -144,22 +143,6 @@ class QueuedWorkload:
         if not grades or any(each.min_count for each in workload.pod_sets):
             return None
         return {each.flavor for each in grades if each.can_serve}
-
-    @cached_property
-    def lasting_blocker(self) -> str | None:
-        """The key of a Workload that never gets quota, and is ahead of this one in a StrictFIFO queue."""
-        objects, queue = self.objects, self.queue
-        if queue is None or queue.queueing_strategy != "StrictFIFO":
-            return None
-
-        def first_too_large(_: Case) -> KueueWorkload | None:
-            waiting = (each for each in objects.workloads.values() if not (each.reservation or each.finished))
-            line = sorted((each for each in waiting if queue_of(objects, each) is queue), key=place_of)
-            return next((each for each in line if self.usable_flavors(each) == set()), None)
-
-        first = self.case.once_for_all(first_too_large, (QueuedWorkload, queue.name))
-        is_ahead = first and first.key != self.workload.key and place_of(first) < place_of(self.workload)
-        return first.key if first and is_ahead else None
 
     def shares_quota_with(self, other: KueueWorkload) -> bool:
         """Whether `other` is in the same ClusterQueue, or in the same tree of cohorts."""

@@ -26,6 +26,8 @@ from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.worker.object_views import record_of
 
 if TYPE_CHECKING:
+    from ganger.domain.quota.answers import FlavorGrade
+    from ganger.domain.quota.objects import KueueWorkload
     from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 
 
@@ -132,7 +134,8 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
-        return not queued.lasting_blocker and _has_quota(queued) and has_nodes_of_flavors(queued)
+        has_quota = _has_quota(queued, queued.failed_grades)
+        return has_quota and turn_comes(queued)[1] and has_nodes_of_flavors(queued)
     state, unit = case.state, case.unit
     entity = None if unit is None else unit.entity
     if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):
@@ -194,7 +197,31 @@ def _room_when_jobs_end(case: Case) -> FreeRoom:
     return room
 
 
-def _has_quota(queued: "QueuedWorkload") -> bool | None:
+def turn_comes(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
+    """Tell whether all Workloads ahead in a StrictFIFO queue get quota; if not, with the key of the first."""
+    from ganger.domain.quota.order import place_of
+    from ganger.domain.quota.stops import queue_of
+
+    objects, queue = queued.objects, queued.queue
+    if queue is None or queue.queueing_strategy != "StrictFIFO":
+        return None, True
+
+    def first_in_doubt(_: Case) -> tuple["KueueWorkload | None", bool | None]:
+        waiting = (each for each in objects.workloads.values() if not (each.reservation or each.finished))
+        for each in sorted((each for each in waiting if queue_of(objects, each) is queue), key=place_of):
+            admission, flavors = queued.queues.admissions.of(each), queued.usable_flavors(each)
+            if flavors is None or admission.outcome != "waits":
+                continue
+            if not (has_quota := bool(flavors) and _has_quota(queued, admission.grades)):
+                return each, has_quota
+        return None, True
+
+    first, has_quota = queued.case.once_for_all(first_in_doubt, (turn_comes, queue.name))
+    is_ahead = first and first.key != queued.workload.key and place_of(first) < place_of(queued.workload)
+    return (first.key, has_quota) if first and is_ahead else (None, True)
+
+
+def _has_quota(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> bool | None:
     """Return None if it needs the quota of a job whose Pods all wait, since that job may never run."""
     case, tree, queue = queued.case, queued.tree, queued.queue
     if queue is None:
@@ -215,7 +242,7 @@ def _has_quota(queued: "QueuedWorkload") -> bool | None:
         free = case.once_for_all(lambda _: free_quota(with_idle), (_has_quota, queue.name, with_idle))
         return any(all(one.request <= free.get(one.pair, 0) for one in each.resources) for each in grades)
 
-    grades = [each for each in queued.failed_grades if each.out is None]
+    grades = [each for each in grades if each.out is None]
     if not grades or is_enough(with_idle=False):
         return True
     return None if is_enough(with_idle=True) else False

@@ -33,7 +33,7 @@ def kueue_finding(
     remedies: Iterable[Remedy] = (),
     status: Effect | None = None,
     *,
-    is_used_by_others: bool = False,
+    is_used_by_others: bool | None = False,
 ) -> Finding:
     """It `agrees` if Kueue refuses it, too, and both or neither blame the quota."""
     said = queued.said

@@ -6,6 +6,7 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.checks.awaited.ending_jobs import turn_comes
 from ganger.queries.why.checks.awaited.examined import behind
 from ganger.queries.why.checks.check import Check
 from ganger.queries.why.checks.queue.kueue.changes import other_queues, policy
@@ -24,14 +25,14 @@ class QueueTurnCheck(Check):
             or queued.admission.outcome != "waits"
         ):
             return
-        if (ahead := queued.lasting_blocker or queued.admission.ahead) is not None:
+        blocker, passes = turn_comes(queued)
+        if (ahead := blocker or queued.admission.ahead) is not None:
             name = queued.queue.name
             clauses: list[Phrase] = [
                 (queued.job_of(ahead), f" is ahead of it in ClusterQueue {name}"),
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
-            passes = queued.lasting_blocker is None
             found = kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=passes)
             yield behind(case, found, queued.job_of(ahead))
         for key in queued.admission.blocked_by[:_NAMED]:
