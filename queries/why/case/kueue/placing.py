@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS, at_rest
 from ganger.domain.log.events import PodDeleted
+from ganger.domain.quota.answers import FlavorGrade, Grade
 from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.live.read_kinds.objects import object_of
@@ -49,7 +50,13 @@ def _nearest(queued: QueuedWorkload, pod_set: str, group: ResourceGroup) -> str:
     tried = (
         each for each in queued.admission.grades if each.pod_set == pod_set and each.flavor in group.flavors
     )
-    best = min(tried, key=lambda each: (not each.can_serve, not each.chosen, bool(each.out)), default=None)
+
+    def distance(each: FlavorGrade) -> tuple[bool, ...]:
+        """Of the flavors that it must wait for, it gets the first once all are free."""
+        is_given = each.chosen and (each.grade >= Grade.PREEMPTS or not each.can_serve)
+        return not each.can_serve, not is_given, each.out is not None
+
+    best = min(tried, key=distance, default=None)
     return group.flavors[0] if best is None else best.flavor
 
 
