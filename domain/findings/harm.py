@@ -73,10 +73,12 @@ def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = froze
     cluster or its whole quota. The other kinds only fit it into what happens to be free.
     """
     remedies = []
+    can_wait = any(each.kind == WAIT_FOR_JOBS for finding in findings for each in finding.remedies)
     for finding in findings:
         needless = SMALLER - fitting if finding.is_about_room else frozenset()
         for each in finding.remedies:
             is_detail = each.is_not_enough or _is_futile_stop(each) or _has_kind(each, needless)
+            is_detail |= can_wait and _stops_work(each) and _has_kind(each, _DELETING)
             remedies.append(replace(each, is_detail=is_detail))
     remedies.sort(key=lambda each: _rank(each, fitting))
     if not all(each.is_detail for each in remedies):

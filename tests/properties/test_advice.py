@@ -173,7 +173,7 @@ def check_new_nodes(busy, own, answer):
         model = remedy.subjects[0].removeprefix("Node/")
         assert after(busy, remedy).fits(own)
         assert (f"to rack {busy.nodes[model][RACK]}" in remedy.change) == own.job.needs_rack
-        for number in map(int, re.findall(r"(\d+) also serve", remedy.change)):
+        for number in map(int, re.findall(r"(\d+) to serve the jobs ahead", remedy.change)):
             assert remedy.for_job < number < len(busy.nodes)
             sums = BusySums(busy, (), model, number)
             ahead = [each for each in sums.waiting if is_ahead(busy, each, own) and not sums.is_held(each)]

@@ -5,7 +5,8 @@ from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.live.jobs.view import JobView
@@ -45,7 +46,7 @@ def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator
         nodes = sorted({pod.node for pod in pods if pod.node}) if fault.names_nodes else []
         since = min(filter(None, times[fault.code, fault.clauses]), default=0)
         place = f" on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}" if nodes else ""
-        whence = f"this has been so{place} since {rfc3339(since)}" if since else f"this is{place}"
+        whence = f"this has been so{place} for {duration(case.now - since)}" if since else f"this is{place}"
         where: list[Phrase] = [(whence,)] if nodes or since else []
         if fault.names_pods:
             names = few_of((Ref.of(pod.subject),) for pod in pods)

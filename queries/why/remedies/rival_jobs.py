@@ -66,7 +66,7 @@ def against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     ahead_rivals = [each for each in rivals if each.is_ahead]
     if taking := _takers_of_nodes(plan, rivalry, ahead_rivals):
         remedy = _with_nodes_for_line(case, plan, rivalry, remedy, ahead_rivals)
-        return _contested(remedy, taking, taking, "room")
+        return _contested(remedy, [each for each in taking if each in line.ahead], taking, "room")
     if len(rivals) > len(ahead_rivals) and (taking := _takers_of_nodes(plan, rivalry, rivals)):
         return _contested(remedy, [], sorted(taking, key=line.ahead.__contains__), "room")
     if case.state.read_objects and (queued := in_gang_queue(case, without_pods=True)) and queued.ahead:
@@ -236,7 +236,9 @@ def _with_nodes_for_line(
     )
     if more is None:
         return remedy
-    return replace(remedy, phrase=(*remedy.phrase, f"; {remedy.for_job + more} also serve the jobs ahead"))
+    return replace(
+        remedy, phrase=(*remedy.phrase, f", or {remedy.for_job + more} to serve the jobs ahead too")
+    )
 
 
 def _gains(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) -> tuple[str, ...]:

@@ -32,7 +32,7 @@ CAUSES = {
     "kueue-elastic-scale-up": ("Job/lab/grow", "it needs 4 nvidia.com/gpu", "from 12 to 14"),
     "kueue-ray-sidecar": ("RayCluster/lab/serve", "it needs 2.5 cpu", "from 2 to 2.5 cpu"),
     "kueue-admitted-still-suspended": ("Job/lab/sweep", "Kueue has admitted it", "read the log"),
-    "kai-mig-counts": (FIT, "used by Job old (3 since", "from 4 to 5"),
+    "kai-mig-counts": (FIT, "used by Job old (3)", "from 4 to 5"),
     "kai-queue-in-other-shard": ("Deployment/serve/decode", "has no label", "node-pool=h-pool on its Pods"),
     "missing-queue": (TRAIN, "Queue reserch does not exist", "create Queue reserch"),
     "share-used": (TRAIN, "Queue ads uses 32 nvidia.com/gpu with a share of 16", "add 2 nodes"),

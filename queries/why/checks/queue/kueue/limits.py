@@ -43,11 +43,13 @@ class QueueLimitsCheck(Check):
         failed = queued.failed_grades
         if (found.ahead or found.blocked_by) and not failed:
             return
-        clauses = [*_earlier_pod_sets(queued, failed)]
+        clauses: list[Phrase] = []
         for grade in sorted(failed, key=lambda each: each.out in _UNWANTED):
             clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
-        clauses += filter(None, (_shared_why_kept(queued, queue, each) for each in rules))
+        # The rule that decides stands before the users of the quota: a short answer cuts the last clauses.
+        clauses[1:1] = filter(None, (_shared_why_kept(queued, queue, each) for each in rules))
+        clauses[:0] = _earlier_pod_sets(queued, failed)
         remedies = list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
             clauses[:0] = _why_no_reclaim(queued, queue, borrowed)
