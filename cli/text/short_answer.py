@@ -152,7 +152,7 @@ def add_quotes(page: TextLines, answer: Explanation, room: Room | None, *, exact
 def add_remedies(
     page: TextLines, answer: Explanation, *, is_whole: bool, searched: bool, must_fit: bool
 ) -> int:
-    """Add the remedies and the note on their rivals. Returns how many remedies are left out.
+    """Add the remedies and the note on their rivals. Returns how many helpful remedies are left out.
 
     The first remedy is always there. If it `must_fit` and does not, it lacks its commands. One line stays
     free for the answer's end.
@@ -180,7 +180,7 @@ def add_remedies(
         page.passage("Would help", wrapped(none, width, None if is_whole else page.scaled(3)))
     page.passage("", limit)
     page.passage("Note", notes(shown))
-    return len(every) - len(shown)
+    return sum(each not in shown and (each.then_waits or not each.remains) for each in every)
 
 
 def _limit_of_search(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:

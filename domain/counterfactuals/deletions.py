@@ -13,6 +13,7 @@ from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.resources import PODS
+from ganger.domain.state.deadlines import soonest_first
 from ganger.domain.state.objects import Pod
 
 _MOST = 64
@@ -21,13 +22,14 @@ _MOST = 64
 
 class _Unit(msgspec.Struct, frozen=True, eq=False):
     """The Pods of one job, of which some are `running`. They have `claimed` devices or volumes that the
-    waiting Pods may need."""
+    waiting Pods may need. `end` is the sort key of a job to wait for."""
 
     subject: str
     priority: int
     pods: tuple[Pod, ...]
     running: int
     claimed: bool
+    end: tuple[int, ...]
 
 
 class _Units:
@@ -62,7 +64,8 @@ class _Units:
         unit = None
         if running and not any(map(context.is_own, pods)) and (not self._only_ending or job.can_end()):
             priority = max(each.spec.priority for each in running)
-            unit = _Unit(job.subject, priority, pods, len(running), context.claims.held_by(running))
+            end = soonest_first(context.state, pods) if self._only_ending else ()
+            unit = _Unit(job.subject, priority, pods, len(running), context.claims.held_by(running), end)
         self._of_pod |= dict.fromkeys(keys, unit)
 
 
@@ -119,8 +122,8 @@ def _surely_needed(context: SearchContext, units: Sequence[_Unit]) -> set[_Unit]
     return {unit for unit, needed in zip(units, is_needed, strict=True) if needed}
 
 
-def _harm(unit: _Unit) -> tuple[int, int, str]:
-    return unit.priority, unit.running, unit.subject
+def _harm(unit: _Unit) -> tuple[tuple[int, ...], int, int, str]:
+    return unit.end, unit.priority, unit.running, unit.subject
 
 
 def _distinct(units: Iterable[_Unit]) -> list[_Unit]:
@@ -140,6 +143,7 @@ def _for_room(context: SearchContext, units: _Units) -> tuple[list[_Unit], int]:
     plans.sort(
         key=lambda plan: (
             not shortfall.is_preferred(plan[0]),
+            plan[1][-1].end,
             plan[1][-1].priority,
             sum(unit.running for unit in plan[1]),
         )

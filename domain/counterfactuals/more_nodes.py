@@ -189,6 +189,8 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
                 *drivers.copied_to(name),
             ]
     where = f", but in zone {zone}" if zone else _what_matters(context, models[0])
+    key, nodes = _domain_key(context), context.state.nodes
+    sizes = Counter(filter(None, (nodes.facts(name).labels.get(key) for name in nodes.names())))
     return Remedy(
         kind="addNodes",
         phrase=(f"add {_nodes_and_domains(context, numbers)}{where}",),
@@ -197,7 +199,14 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
         before="0",
         after=str(number),
         for_job=number,
+        doubles_domain=key != HOSTNAME and max(numbers.values()) > max(sizes.values(), default=0),
     )
+
+
+def _domain_key(context: SearchContext) -> str:
+    """Return the label of the smallest domain that the job needs; the host name if it needs none."""
+    keys = [each.topology_key for group in context.groups for each in group.followers]
+    return next(filter(None, (*keys, *(each.topology_key for each in reversed(context.groups)))), HOSTNAME)
 
 
 def _free_names(context: SearchContext, stem: str) -> Iterator[str]:
@@ -210,8 +219,7 @@ def _nodes(number: int) -> str:
 
 def _nodes_and_domains(context: SearchContext, numbers: Mapping[str, int]) -> str:
     """Return `2 nodes like n1 to rack r1`. `numbers` are by model. A domain is named if the job needs one."""
-    keys = [each.topology_key for group in context.groups for each in group.followers]
-    key = next(filter(None, (*keys, *(each.topology_key for each in reversed(context.groups)))), HOSTNAME)
+    key = _domain_key(context)
     domains = [context.state.nodes.facts(model).labels.get(key, model) for model in numbers]
     (model, number), *others = numbers.items()
     if _tells_name(model, key, domains[0]):

@@ -112,8 +112,9 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     are the other jobs that it stops, `gains` the waiting jobs that start, too.
 
     With `stops_no_work`, it only removes Pods that do no work: a deadlock, a leftover, or a Pod of the job
-    that differs from its template. It `is_exact_repair` if it changes just the value that decides. With
-    `is_detail`, the default answer leaves it out.
+    that differs from its template. It `is_exact_repair` if it changes just the value that decides. It
+    `doubles_domain` if it adds more nodes to a rack or zone than the largest one has. With `is_detail`, the
+    default answer leaves it out.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its
     phrase ends with their names. In the answer about a job, the job's template replaces these names.
@@ -136,6 +137,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     stops_no_work: bool = False
     stops_overtaking: bool = False
     is_exact_repair: bool = False
+    doubles_domain: bool = False
     then_waits: bool = False
     rivals: tuple[str, ...] = ()
     caveat: Phrase = ()

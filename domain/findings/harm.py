@@ -29,7 +29,7 @@ class Harm(enum.IntEnum):
     FEWER_PODS = enum.auto()
     RECREATES = enum.auto()
     OTHER_NODES = enum.auto()
-    """The cluster gets nodes of a kind that it does not have."""
+    """The cluster gets a kind of node, or a size of rack, that it does not have."""
     OTHER_REQUESTS = enum.auto()
     LIFTS_POLICY = enum.auto()
     """A rule that protects a namespace or the cluster goes, for all later jobs too."""
@@ -63,7 +63,7 @@ def harm_of(remedy: Remedy) -> Harm:
     if harm is not Harm.AS_MEANT and any(isinstance(each, RecreateObjects) for each in remedy.edits):
         return max(harm, Harm.RECREATES)
     is_new_kind = remedy.kind == "addNodes" and any(isinstance(each, PutObject) for each in remedy.edits[:1])
-    return Harm.OTHER_NODES if is_new_kind else harm
+    return Harm.OTHER_NODES if is_new_kind or remedy.doubles_domain else harm
 
 
 def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = frozenset()) -> list[Remedy]:

@@ -29,6 +29,15 @@ def duration(microseconds: int) -> str:
     return f"{seconds // _YEAR}y"
 
 
+def duration_rounded_up(microseconds: int) -> str:
+    """Return `duration` for an upper bound, which must not be shorter than the time itself."""
+    units = (
+        smaller[0] if smaller else unit for limit, unit, _, smaller in _SCALE if microseconds < limit * SECOND
+    )
+    step = next(units, _YEAR) * SECOND
+    return duration(-(-microseconds // step) * step)
+
+
 def duration_of_seconds(seconds: float) -> str:
     """`duration` for a figure such as a mean wait, which is first rounded to whole seconds."""
     return duration(round(seconds) * SECOND)

@@ -9,7 +9,7 @@ Source: Kubernetes, pastActiveDeadline of the kubelet and of the Job controller;
 reconcileMaxExecutionTime. The time that a Pod then takes to stop is not counted.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
@@ -39,6 +39,13 @@ def latest_end(state: State, pods: Iterable[Pod], now: int) -> int | None:
             return None
         ends.append(end)
     return max(ends, default=None)
+
+
+def soonest_first(state: State, pods: Sequence[Pod]) -> tuple[bool, bool, int]:
+    """Return the sort key for the job of `pods`: first the jobs whose Pods all run, by their deadline."""
+    alive = [pod for pod in pods if not pod.terminal]
+    end = latest_end(state, alive, state.at)
+    return any(pod.node is None for pod in alive), end is None, end or 0
 
 
 def longest_run(state: State, pod: Pod) -> int | None:

@@ -95,6 +95,13 @@ def _without_claims(state: State, shape: ShapeFinding, missing: int, now: int) -
         said = [first, *(each for each in others if _kind(each) is not kind and not _is_of_node(each))]
     else:
         said = [first, *sorted(others, key=lambda reason: _most_first(shape, reason))]
+    if (
+        resource
+        and nodes
+        and first.count < nodes.allowed.sum()
+        and not any(each.kind is kind for each in near)
+    ):
+        said[1:1] = [each for each in others if resource_of(shape, each)][:1]  # what its other nodes lack
     reasons = dict.fromkeys(_reason(state, shape, nodes, reason) for reason in said[:_SAID])
     found = WhyNoneFits(kind, tuple(reasons), tuple(clauses(near)), resource, objects_of(near))
     return _with_reserved(found, nodes.reserved_by() if nodes else ())
@@ -167,6 +174,8 @@ def _reason(state: State, shape: ShapeFinding, nodes: Suitability | None, reason
         free = int(scarce.free_on_best_node) if nodes is None else nodes.left(scarce).on_best_node
         asked, best = readable_pair(scarce.name, scarce.asked, free)
         if free >= int(scarce.asked):
+            if nodes is not None and not one and reason.count < (usable := nodes.allowed.sum()) < shape.total:
+                where = f"{reason.count} of the {usable} nodes it may use"
             return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} free"
         if nodes is not None and 0 < nodes.largest(scarce.name) < int(scarce.asked):
             asked, largest = readable_pair(scarce.name, scarce.asked, nodes.largest(scarce.name))

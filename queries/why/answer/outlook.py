@@ -15,7 +15,7 @@ from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Private, Ref, few_of
-from ganger.domain.kube.ages import duration, for_so_long
+from ganger.domain.kube.ages import duration, duration_rounded_up, for_so_long
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.readable_amounts import readable
@@ -158,7 +158,9 @@ def _with_place(case: Case, wait: Remedy, line: Line | None) -> Remedy:
     pods = [pod for key in keys if (pod := case.state.pods.get(key)) and not pod.terminal]
     if line is None or not wait.proved or (end := latest_end(case.state, pods, case.now)) is None:
         return replace(wait, phrase=words)
-    limit = f"; by the time limits, the room is free within {duration(max(end - case.now, SECOND))}"
+    limit = (
+        f"; by the time limits, the room is free within {duration_rounded_up(max(end - case.now, SECOND))}"
+    )
     return replace(wait, phrase=(*words, limit), free_by=end)
 
 

@@ -21,7 +21,7 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
 def _with_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     found = [_with(case, each, _own_steps(case, each)) for each in findings]
     causes = [each for each in found if (each.is_blocking or each.needs_change) and not each.repeats]
-    if any(not one.remains for each in found for one in each.remedies):
+    if any(not one.is_not_enough for each in found for one in each.remedies):
         return found
     from ganger.queries.why.next_steps.by_code import STEPS, step_for, step_for_doubt
 

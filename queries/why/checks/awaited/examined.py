@@ -9,6 +9,7 @@ from ganger.domain.counterfactuals.trials import fewest_enough
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.wording import number_of
+from ganger.domain.state.deadlines import soonest_first
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.ending_jobs import can_end, lacks_pods
 from ganger.queries.why.checks.awaited.standstill import Standstill, ending, examines_others, standstill_of
@@ -26,7 +27,10 @@ def examined(case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: IsEno
         return finding
     stalled = standstills_among(case, jobs)
     ends = {job: can_end(case, job) for job in jobs if job not in stalled}
-    if awaited := fewest_enough([job for job in ends if ends[job]], is_enough):
+    ending_jobs = sorted(
+        filter(ends.get, ends), key=lambda job: soonest_first(case.state, case.about(job).job.pods)
+    )
+    if awaited := fewest_enough(ending_jobs, is_enough):
         finding = replace(finding, remedies=(waiting_for(case, awaited), *finding.remedies))
     if stalled:
         return with_standstills(finding, stalled, is_enough, can_wait=bool(awaited))

@@ -44,11 +44,13 @@ class QueueLimitsCheck(Check):
         if (found.ahead or found.blocked_by) and not failed:
             return
         clauses: list[Phrase] = []
-        for grade in sorted(failed, key=lambda each: each.out in _UNWANTED):
+        may_serve = any(each.can_serve for each in failed)  # then it does not matter why the others are out
+        for grade in sorted(failed, key=lambda each: each.out in _UNWANTED or (may_serve and bool(each.out))):
             clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
         # The rule that decides stands before the users of the quota: a short answer cuts the last clauses.
-        clauses[1:1] = filter(None, (_shared_why_kept(queued, queue, each) for each in rules))
+        deciding = (each for each in rules if each.rule != "reclaimWithinCohort" or _has_lent(queued, queue))
+        clauses[1:1] = filter(None, (_shared_why_kept(queued, queue, each) for each in deciding))
         clauses[:0] = _earlier_pod_sets(queued, failed)
         remedies = list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
@@ -71,6 +73,15 @@ class QueueLimitsCheck(Check):
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
         never = is_plain and bool(short_flavors) and not found_short.is_used_by_others
         yield with_quota_users(queued, queue, replace(found_short, never=never))
+
+
+def _has_lent(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
+    """Return True if some of what the job lacks is within the nominalQuota of its own queue."""
+    tree, lacking = queued.tree, (each for grade in queued.failed_grades for each in shortages(grade))
+    return any(
+        tree.used(queue.node, each.pair) + each.request <= tree.nominal(queue.node, each.pair)
+        for each in lacking
+    )
 
 
 def _borrowing_that_forbids_reclaim(
