@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from ganger.domain.counterfactuals.claims.node_drivers import NodeDrivers
 from ganger.domain.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.domain.counterfactuals.node_labels import labels_for
+from ganger.domain.counterfactuals.protected_pods import is_on_every_node
 from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.counterfactuals.trials import Prover
@@ -24,6 +25,7 @@ from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.topology_counts import HOSTNAME
+from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
 from ganger.domain.state.asks import fewest_lacking
 from ganger.domain.volumes.topology import ZONE
 
@@ -182,10 +184,10 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
     """Return the remedy that adds a node like each of the first `number` of `models`."""
     numbers, edits = Counter(models[:number]), list[ChangeObject]()
     for model, copies in numbers.items():
-        drivers = NodeDrivers(context, model)
+        drivers, left = NodeDrivers(context, model), _beside_daemon_sets(context, model)
         for name in islice(_free_names(context, model), copies):
             edits += [
-                ChangeObject("Node", model, partial(become_new_node, name, zone)),
+                ChangeObject("Node", model, partial(become_new_node, name, zone, left=left)),
                 *drivers.copied_to(name),
             ]
     where = f", but in zone {zone}" if zone else _what_matters(context, models[0])
@@ -201,6 +203,16 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
         for_job=number,
         doubles_domain=key != HOSTNAME and max(numbers.values()) > max(sizes.values(), default=0),
     )
+
+
+def _beside_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
+    """Return what the DaemonSet Pods of `model` leave of the resources that they request."""
+    pods = (pod for pod in context.pods_by_node.get(model, ()) if not ends_by_itself(pod))
+    taken = Counter[str]()
+    for pod in (each for each in pods if is_on_every_node(context.workload_of(each))):
+        taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
+    has = context.state.nodes.facts(model).allocatable
+    return {name: quantity_of(name, max(int(has[name]) - taken[name], 0)) for name in taken if name in has}
 
 
 def _domain_key(context: SearchContext) -> str:
@@ -241,8 +253,13 @@ def _what_matters(context: SearchContext, model: str) -> str:
     return f" ({', '.join(parts)})" if parts else ""
 
 
-def become_new_node(name: str, zone: str, node: Manifest) -> None:
-    """Turn `node` into a new, schedulable one with the name `name`, and in `zone` if that is not empty."""
+def become_new_node(name: str, zone: str, node: Manifest, left: Mapping[str, str] | None = None) -> None:
+    """Turn `node` into a new, schedulable one with the name `name`, and in `zone` if that is not empty.
+
+    `left` replaces its allocatable amounts.
+    """
+    if left:
+        node["status"]["allocatable"] = {**node["status"].get("allocatable", {}), **left}
     if zone:
         labels = node["metadata"]["labels"]
         labels |= {key: zone for key in labels if key.endswith("/zone")}  # drivers have keys of their own

@@ -45,7 +45,7 @@ class ProtectedPods:
         if (first.namespace, first.labels) in self._daemons or any(map(self._may_be_needed, pods)):
             return True
         made_by = self._workload_of(first)
-        kind = (made_by or "").partition("/")[0].partition(".")[0]
+        kind = _kind_of(made_by)
         if kind in _OF_NODES and first.labels:
             self._daemons.add((first.namespace, first.labels))
         if kind in _OF_NODES or made_by in self._workloads:
@@ -61,6 +61,15 @@ class ProtectedPods:
             _is_tied(pod, other, self._state.nodes.pods_on_nodes.namespaces) for pod in self._waiting
         )
         return is_tied or other.subject in self._workloads or is_of_system(other)
+
+
+def _kind_of(workload: str | None) -> str:
+    return (workload or "").partition("/")[0].partition(".")[0]
+
+
+def is_on_every_node(workload: str | None) -> bool:
+    """Return True if a new node gets a Pod of `workload`, too. That is as `DaemonSet/default/agent`."""
+    return _kind_of(workload) == "DaemonSet"
 
 
 def _is_tied(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:

@@ -76,6 +76,7 @@ class BatchJobReader(JobReader):
         suspended = spec.if_true("suspend")
         manager, ready = spec.manager("kubernetes.io/job-controller"), status.number("ready", 0)
         runs = OperatorStatus(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
+        is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(
             (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
             minimum=_stated_minimum(spec) if decides_own_group(manifest) else None,
@@ -87,6 +88,7 @@ class BatchJobReader(JobReader):
             manager=manager,
             operator_status=runs if manager and 0 < number <= ready else None,
             blocked=status.condition(self.controller, "SchedulingBlocked"),
+            enough_to_work=1 if is_sweep else None,
         )
 
     def missing(

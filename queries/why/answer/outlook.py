@@ -73,7 +73,10 @@ def _with_turn(case: Case, found: list[Finding], waiting: Waiting) -> list[Findi
     if is_single:
         main = main.with_early_clauses(_users(case, main, only_lasting=can_wait is False))
     if can_wait is False and not _may_get_room(case, main, found):
-        summary = (*main.summary, ", even after all jobs that can end have ended")
+        later = (each for each in found if each.stage is Stage.SCHEDULING and each.needs_change)
+        lasting = next(later, main) if waiting is Waiting.IN_VAIN else main
+        then = () if lasting is main else ("; after that, ", *lasting.summary)
+        summary = (*main.summary, *then, ", even after all jobs that can end have ended")
         return _without_waiting(replace(main, summary=summary), found)
     if not can_wait:
         return [main, *found[1:]]
@@ -132,7 +135,8 @@ def _in_line(case: Case, main: Finding) -> Finding:
         main = main.with_early_clauses([(count, *few_of((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
     wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
-    remedies = [_with_place(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line), *others]
+    wait = _with_place(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line)
+    remedies = [_with_own_deadline(case, wait), *others]
     if overtakers and (stop := _against_overtaking(case, main)) is not None:
         remedies = [stop, *(each for each in remedies if each.kind != USE_POLICY)]
     cause = () if ahead and main.code == "queue.behindAnother" else ("; ", *main.summary)
@@ -156,12 +160,28 @@ def _with_place(case: Case, wait: Remedy, line: Line | None) -> Remedy:
     words = wait.phrase or ("wait until running jobs end",)
     keys = (edit.key for edit in wait.edits if isinstance(edit, DeleteObject) and edit.kind == "Pod")
     pods = [pod for key in keys if (pod := case.state.pods.get(key)) and not pod.terminal]
-    if line is None or not wait.proved or (end := latest_end(case.state, pods, case.now)) is None:
+    if (
+        (line is None and wait.rivals)
+        or not wait.proved
+        or (end := latest_end(case.state, pods, case.now)) is None
+    ):
         return replace(wait, phrase=words)
     limit = (
         f"; by the time limits, the room is free within {duration_rounded_up(max(end - case.now, SECOND))}"
     )
     return replace(wait, phrase=(*words, limit), free_by=end)
+
+
+def _with_own_deadline(case: Case, wait: Remedy) -> Remedy:
+    """Return `wait` with a warning if the waiting job can fail by its own deadline before its turn comes."""
+    end = min(
+        (part.facts.deadline for part in case.job.parts if part.facts and part.facts.deadline), default=0
+    )
+    if end <= case.now or (wait.free_by or end) < end:
+        return wait
+    return replace(
+        wait, phrase=(*wait.phrase, f"; but its own deadline passes in {duration(end - case.now)}")
+    )
 
 
 def wait_in(case: Case) -> Wait:

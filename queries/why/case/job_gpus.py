@@ -54,7 +54,8 @@ def gpus_of_pods(case: Case, pods: Sequence[Pod]) -> Gpus:
 def loss_of(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
     """What the job `subject` loses if `pods` are stopped now."""
     gpus = gpus_of_pods(case, pods)
-    run_us = sum(max(case.now - pod.started_us, 0) for pod in pods if pod.started_us is not None)
+    starts = (pod.started_us for pod in pods if pod.phase != "Pending")
+    run_us = sum(max(case.now - start, 0) for start in starts if start is not None)
     return Loss(
         subject=subject,
         pods=len(pods),

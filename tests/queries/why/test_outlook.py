@@ -115,6 +115,48 @@ def test_time_limits_give_the_latest_time_if_no_job_is_ahead(rivals, has_time):
     )
 
 
+def test_it_waits_for_the_job_whose_time_limit_comes_first():
+    limits = {"early": 10**9, "late": 2 * 10**9}
+    limited = (job(name, 16, nodeName="n", activeDeadlineSeconds=limits[name]) for name in limits)
+    running = [*job("a", 32, nodeName="n"), *(each for pair in limited for each in pair)]
+    assert told(*running, *job("train", 8, 2)).would_help[0].subjects == ("Job/team/early",)
+
+
+def test_a_job_that_can_miss_its_own_deadline_is_warned():
+    owner, pod = job("train", 8, 2)
+    owner["spec"]["activeDeadlineSeconds"], owner["status"] = 10**9, {"startTime": "2026-01-01T00:02:00Z"}
+    assert (
+        "its own deadline passes in" in told(*job("large", 64, nodeName="n"), owner, pod).would_help[0].change
+    )
+
+
+@pytest.mark.parametrize(("completions", "first"), [(2, "delete"), (500, "waitForJobs")])
+def test_a_deadlock_in_the_way_is_removed_first_but_two_sweeps_are_none(completions, first):
+    others = []
+    for name in "ab":
+        (owner, running), (_, waiting) = job(name, 32, nodeName="n"), job(name, 32)
+        owner["spec"] |= {"parallelism": 2, "completions": completions}
+        waiting["metadata"] |= {"name": f"{name}-1", "uid": f"{name}-1"}
+        others += owner, running, waiting
+    assert told(*others, *job("train", 8, 2)).would_help[0].kind == first
+
+
+def test_a_new_node_has_the_daemon_set_pods_of_its_model():
+    agents = thing("DaemonSet", "agent", api="apps/v1")
+    answered = told(owned(server(1), agents), *job("train", 64, 2))
+    assert default_advice(answered) == [
+        "lower the request for cpu from 64 to 63 in the template of Job train, and submit it again (tested)"
+    ]
+
+
+def test_a_gang_that_exceeds_its_resource_quota_is_made_smaller_first():
+    quota = thing("ResourceQuota", "cpu", spec={"hard": {"requests.cpu": "16"}})
+    workers = {"Worker": {"replicas": 4, "template": {"spec": spec_of({"cpu": "8"})}}}
+    gang = thing("PyTorchJob", "train", api="kubeflow.org/v1", spec={"pytorchReplicaSpecs": workers})
+    first = answer([NODE, quota, gang], "PyTorchJob/team/train", forks=300).would_help[0]
+    assert (first.kind, first.after, first.proved) == ("lowerMinimum", "2", True)
+
+
 def test_a_tenant_sees_no_names_of_other_namespaces_in_the_line():
     others = *job("secret-a", 64, 0, "other", nodeName="n"), *job("secret-b", 64, 1, "other")
     with case_of([NODE, *others, *job("train", 8, 2)], TRAIN) as case:

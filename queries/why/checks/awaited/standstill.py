@@ -192,7 +192,11 @@ def _open_workload(case: Case) -> Ref | None:
 
 def _does_work(case: Case) -> bool:
     """Whether the job has started, or runs Pods that do not need the other Pods."""
-    return enough_run(case) or (ends_one_by_one(case) and _has_running_pods(case))
+    from ganger.queries.why.checks.scheduling.deadlock import CHECK as DEADLOCK
+
+    return enough_run(case) or (
+        ends_one_by_one(case) and _has_running_pods(case) and not any(DEADLOCK.run(case))
+    )
 
 
 def _has_running_pods(case: Case) -> bool:
@@ -235,8 +239,11 @@ def _cannot_start(case: Case, cause: Finding) -> Standstill:
         phrase=("find out why ", ref, " cannot start, and have it corrected"),
         subjects=(ref.subject,),
         commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
+        is_exact_repair=True,
     )
-    deletion = None if ref.kind == "CronJob" or _has_running_pods(case) else _deleting_job(case)
+    is_deadlock = cause.code.endswith(".deadlock") and ref.kind != "StatefulSet"  # it may be a service
+    may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
+    deletion = None if may_work else _deleting_job(case, does_no_work=is_deadlock)
     if limit := _time_limit(case):
         why += f"; it stays until {limit}"
     return Standstill(
@@ -251,18 +258,18 @@ def _time_limit(case: Case) -> str:
     return "its deadline" if any(part.facts and part.facts.deadline for part in case.job.parts) else ""
 
 
-def _deleting_job(case: Case, *, has_ended: bool = False) -> Remedy | None:
-    """None if the object of the job was not read. Only a job that `has_ended` is a leftover."""
+def _deleting_job(case: Case, *, does_no_work: bool) -> Remedy | None:
+    """None if the object of the job was not read. Only a leftover or a deadlock `does_no_work`."""
     from ganger.queries.why.case.job_edits import deleting
 
     remedy = deleting([case.job], ending(case, [case.ref]))
-    return structs.replace(remedy, stops_no_work=has_ended) if remedy.commands else None
+    return structs.replace(remedy, stops_no_work=does_no_work) if remedy.commands else None
 
 
 def _deleting_pods(case: Case, pods: Sequence[Pod]) -> Remedy | None:
     """The job keeps its status and logs, unless a part such as a RayCluster would replace the Pods."""
     if not all(part.facts and part.facts.has_ended for part in case.job.parts) or _open_workload(case):
-        return _deleting_job(case, has_ended=True)
+        return _deleting_job(case, does_no_work=True)
     return Remedy(
         kind="delete",
         phrase=("delete ", *_names(pods)),

@@ -24,6 +24,7 @@ from ganger.queries.why.checks.creation.quota_rivals import demands_of
 from ganger.queries.why.checks.creation.quota_usage import uses_of
 from ganger.queries.why.checks.creation.template_check import CreationCheck
 from ganger.queries.why.checks.scheduling.deadlock import deadlock_finding, waits_for_its_pods
+from ganger.queries.why.checks.scheduling.empty_nodes import is_batch_job
 
 
 class _Share(NamedTuple):
@@ -54,7 +55,7 @@ def _is_half_created(job: JobView) -> bool:
     top = job.parts[0] if job.parts else None
     if top is None or top.manifest is None or not job.missing or job.pending or spare_of(job):
         return False
-    is_batch = top.ref.kind in ("CronJob", "Job") and top.manifest["spec"].get("completionMode") != "Indexed"
+    is_batch = is_batch_job(top) and top.manifest["spec"].get("completionMode") != "Indexed"
     return not is_batch and waits_for_its_pods(job)
 
 

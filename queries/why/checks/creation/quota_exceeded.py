@@ -207,6 +207,14 @@ def _finding(
         is_used_by_others=not counts_ended_pods and is_enough(jobs),
         never=not (case.job.bound or ends_one_by_one(case)) and any(gap.needed > gap.hard for gap in gaps),
     )
+    if finding.never and case.level and not of_parts:
+        from ganger.queries.why.case.job_size import fewer_pods
+
+        whole = {name: hard_of(quota) for name, quota in quotas.items()}
+        too_many = sum(each.number for each in demands) - sum(passing(demands, whole))
+        finding = replace(
+            finding, remedies=(*finding.remedies, *filter(None, [fewer_pods(case, by=too_many)]))
+        )
     if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
         finding = examined(case, finding, jobs, is_enough) if finding.is_used_by_others else finding
         in_the_way = (

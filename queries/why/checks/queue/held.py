@@ -68,7 +68,9 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
         found = _finding(
             unit, system, "notAdmitted", f"{name} found too little free capacity in the cluster", Effect.WAITS
         )
-        return replace(found, clauses=(*found.clauses, *borrowed_by_other_queues(case)))
+        return replace(
+            found, clauses=(*found.clauses, *borrowed_by_other_queues(case)), is_used_by_others=True
+        )
     why = f"it goes on when {system.lets_go}" if _message(unit) else f"{name} has not said why"
     if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"

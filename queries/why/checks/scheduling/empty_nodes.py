@@ -15,7 +15,7 @@ from ganger.domain.state.gpu.minimum import needed_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.view import JobView
+from ganger.live.jobs.view import JobPart, JobView
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.pod_faults import pods_needed
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
@@ -89,7 +89,14 @@ def to_fit_nodes(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[s
 def ends_one_by_one(case: Case) -> bool:
     """Whether its own Pods make room for the next, as those of a batch Job or of a rollout do."""
     job = case.job
-    return bool(job.parts) and (job.parts[0].ref.kind in ("Job", "CronJob") or job.replicas != job.wanted)
+    return bool(job.parts) and (is_batch_job(job.parts[0]) or job.replicas != job.wanted)
+
+
+def is_batch_job(part: JobPart) -> bool:
+    """Return True for Kubernetes' Job and CronJob. Volcano has a kind Job, too."""
+    return part.ref.kind in ("Job", "CronJob") and (
+        part.declared is None or part.declared.kind.group == "batch"
+    )
 
 
 def never_fits_whole(case: Case) -> bool:

@@ -156,7 +156,10 @@ def _if_admitted(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
         yield replace(found, agrees=unit.dry_run.agrees or None)
     else:
         found = _room(status, _room_for(opinion), *cause_clauses(unit.dry_run.decided))
-        found = _if_never(found, never_fits(state, unit.pods, group))
+        tried = [
+            opinion.before.pods[key] for key in opinion.decision.pods
+        ]  # also those that are not made yet
+        found = _if_never(found, never_fits(opinion.before, tried, group))
         yield replace(about_cause(found, unit.dry_run.decided), agrees=unit.dry_run.agrees or None)
 
 

@@ -30,16 +30,24 @@ CAUSES = {
     "kueue-admission-gated": (FIT, "admission-gated-by: example.com/budget", "has not removed it"),
     "kueue-gated-head": ("Job/lab/next", "Job old uses 8", "wait for the end of Job old"),
     "kueue-elastic-scale-up": ("Job/lab/grow", "it needs 4 nvidia.com/gpu", "from 12 to 14"),
-    "kueue-ray-sidecar": ("RayCluster/lab/serve", "it needs 2.5 cpu", "from 2 to 2.5 cpu"),
+    "kueue-ray-sidecar": ("RayCluster/lab/serve", "it needs 2.5 cpu", "from 2 to 3 cpu"),
     "kueue-admitted-still-suspended": ("Job/lab/sweep", "Kueue has admitted it", "read the log"),
     "kai-mig-counts": (FIT, "used by Job old (3)", "from 4 to 5"),
     "kai-queue-in-other-shard": ("Deployment/serve/decode", "has no label", "node-pool=h-pool on its Pods"),
     "missing-queue": (TRAIN, "Queue reserch does not exist", "create Queue reserch"),
-    "share-used": (TRAIN, "Queue ads uses 32 nvidia.com/gpu with a share of 16", "add 2 nodes"),
+    "share-used": (TRAIN, "Queue ads uses 32 nvidia.com/gpu with a share of 16", "wait for the end of"),
     "stale-inqueue": (TRAIN, "the cluster may use 38 nvidia.com/gpu", "delete PodGroup leftover1, if"),
     "stale-inqueue-queue": (TRAIN, "without Pods", "delete PodGroup leftover, if"),
     "min-above-replicas": (TRAIN, "2 of 4", "lower minMember of PodGroup train from 4 to 2"),
 }
+
+
+def test_a_volcano_job_that_exceeds_the_cluster_cannot_start():
+    objects = saved("share-used")
+    one(objects, "PodGroup", "train")["spec"] |= {"minMember": 5, "minTaskMember": None}
+    spec = one(objects, "Job", "train")["spec"]
+    spec["minAvailable"] = spec["tasks"][0]["replicas"] = spec["tasks"][0]["minAvailable"] = 5
+    assert answer(objects, TRAIN).findings[0].summary.endswith("even if all other jobs end")
 
 
 @pytest.mark.sampled(every=3)
