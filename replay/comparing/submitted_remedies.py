@@ -59,7 +59,8 @@ def _with_outlook(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
     """Return the findings of `job`, with the words of `why` for the `main` one."""
     if not job.findings or job.findings[0].code != main.code:
         return job.findings
-    return (shown_finding(main, Audience(job.namespace)), *job.findings[1:])
+    first, *others = job.findings
+    return (replace(shown_finding(main, Audience(job.namespace)), status=first.status), *others)
 
 
 def _made_for(job: JobView, before: State) -> Iterator[Ref]:

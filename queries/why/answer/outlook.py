@@ -46,7 +46,12 @@ def with_outlook(
     found = [_with_never(case, each, findings) for each in findings]
     if may_only_wait(found):
         found = _with_turn(case, found, waiting)
-    if found and found[0].is_used_by_others is False and _is_open(found):
+    if (
+        found
+        and found[0].is_used_by_others is False
+        and _is_open(found)
+        and not _is_never(case, found[0], found)
+    ):
         found[0] = replace(found[0], is_used_by_others=None)
     return found
 
@@ -75,7 +80,7 @@ def _with_turn(case: Case, found: list[Finding], waiting: Waiting) -> list[Findi
     if can_wait is False and not _may_get_room(case, main, found):
         later = (each for each in found if each.stage is Stage.SCHEDULING and each.needs_change)
         lasting = next(later, main) if waiting is Waiting.IN_VAIN else main
-        then = () if lasting is main else ("; after that, ", *lasting.summary)
+        then = () if lasting.stage is main.stage else ("; after that, ", *lasting.summary)
         summary = (*main.summary, *then, ", even after all jobs that can end have ended")
         return _without_waiting(replace(main, summary=summary), found)
     if not can_wait:
@@ -85,8 +90,12 @@ def _with_turn(case: Case, found: list[Finding], waiting: Waiting) -> list[Findi
     return [_in_line(case, main), *found[1:]]
 
 
+def _is_never(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
+    return finding.never and finding.agrees is not False and not _may_get_room(case, finding, findings)
+
+
 def _with_never(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
-    if finding.never and finding.agrees is not False and not _may_get_room(case, finding, findings):
+    if _is_never(case, finding, findings):
         return replace(finding, summary=(*finding.summary, ", even if all other jobs end"))
     return finding
 

@@ -179,12 +179,12 @@ def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> I
 
 
 def _waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Rival]:
-    """The policy `gpu` keeps its order, so there a later job takes only room that comes in parts."""
+    """A later job can go first, too, unless the policy `gpu` has reserved nodes for this job."""
     state, own, job = plan.trial.state, plan.entity, own_job(case)
     assert own is not None
     waits = case.unit.entity if case.unit is not None and not _is_submitted_again(remedy) else None
     own_place = (-own.priority + 1,) if waits is None else place_in_line(case, waits)
-    keeps_order = state.policy is not None and (own.name in state.gpu.holds or not _is_gradual(remedy))
+    keeps_order = own.name in state.gpu.holds
     rivals = []
     for waiting, demand in waiting_rivals(state, own):
         entity = waiting if isinstance(waiting, Entity) else None
@@ -200,12 +200,10 @@ def _waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Ri
 def _takers_of_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_Rival]) -> list[Ref]:
     """A count knows nothing of claims and affinity, so a few rivals with such rules are tried on the copy."""
     takers = set(rivalry.takers(Counter(each.demand for each in rivals)))
-    unsure = (
-        each for each in rivals if each.demand in takers and each.entity and _has_rules(plan, each.entity)
-    )
-    refused = {each for each in islice(unsure, _MOST_TRIED) if each.entity and not _starts(plan, each.entity)}
-    if refused:
-        rivals = [each for each in rivals if each not in refused]
+    entities = (each.entity for each in rivals if each.entity and each.demand in takers)
+    unsure = islice((each for each in entities if _has_rules(plan, each)), _MOST_TRIED)
+    if refused := {each.name for each in unsure if not _starts(plan, each)}:
+        rivals = [each for each in rivals if not (each.entity and each.entity.name in refused)]
         takers = set(rivalry.takers(Counter(each.demand for each in rivals)))
     return list(dict.fromkeys(each.job for each in rivals if each.demand in takers))
 

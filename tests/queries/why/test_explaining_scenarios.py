@@ -60,7 +60,8 @@ def agrees(cluster: Cluster, kind: Kind, key: str, told: Explanation) -> bool:
             condition["type"].endswith("GroupInitiallyScheduled")
             and told.verdict is VerdictKind.UNSCHEDULABLE
         ):
-            return bool(condition["message"] == told.summary)
+            then = why(cluster, kind, key, position=told.attempt.position)  # the figures are of one moment
+            return bool(condition["message"] == then.summary)
     return True
 
 

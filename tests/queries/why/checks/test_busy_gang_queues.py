@@ -88,7 +88,7 @@ def test_a_gang_in_the_queue_that_fits_no_node_is_not_waited_for():
     gangs = [*gang("old", 8, "Inqueue", nodeSelector={"pool": "none"}), *gang("train", 2)]
     told = answer([NODE, queue(capability={"cpu": "8"}), *gangs], TRAIN, forks=40)
     assert "Job old cannot start" in told.findings[0].text
-    assert [each.kind for each in told.would_help] == ["raiseQuota", "repairOtherJob", "delete"]
+    assert [each.kind for each in told.would_help] == ["repairOtherJob", "raiseQuota", "delete"]
 
 
 def test_the_gangs_ahead_can_take_a_raised_limit_of_kai():

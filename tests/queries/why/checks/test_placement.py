@@ -62,7 +62,8 @@ def test_volcano_holds_a_gang_for_which_there_is_no_room():
     told = answer(objects("volcano"), TRAIN, forks=200)
     assert codes(told)[:2] == [("scheduling.room", "blocks"), ("queue.notAdmitted", "waits")]
     assert (told.cause.kind, told.agrees) == ("resources", True)
-    assert (told.would_help[0].change, told.would_help[0].proved) == ("add a node like n1", True)
+    tested = [each.change for each in told.would_help if each.proved]
+    assert (tested[0], tested[-1]) == ("lower minAvailable of Job train from 3 to 2", "add a node like n1")
 
 
 def test_quota_and_room_are_both_short():
@@ -111,7 +112,7 @@ def test_after_the_quota_there_is_room_for_only_one():
 def test_a_required_topology_is_judged_without_the_queues():
     told = answer(objects("kueue-topology", GANGS), TRAIN)
     assert codes(told)[0] == ("scheduling.room", "blocks")
-    assert told.findings[0].summary == "there is room for only 2 of its 3 Pods"
+    assert told.findings[0].summary == "there is room for only 2 of its 3 Pods, even if all other jobs end"
     assert "0/2 racks fit" in told.findings[0].text
 
 

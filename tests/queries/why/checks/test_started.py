@@ -20,10 +20,10 @@ from support.running.observed import added, observed
 
 CASES = json.loads(gzip.decompress((TESTS / "saved_clusters" / "kubelet" / "cases.json.gz").read_bytes()))
 UNDER_WAY = {
-    "bound-no-status": ("startup.noWord", "02:50:15Z"),
-    "container-creating": ("startup.creating", "02:50:15Z"),
-    "pull-hangs": ("startup.pulling", "02:58:07Z"),
-    "sidecar-probe": ("startup.sidecarNotStarted", "02:53:42Z"),
+    "bound-no-status": ("startup.noWord", "104s"),
+    "container-creating": ("startup.creating", "112s"),
+    "pull-hangs": ("startup.pulling", "4m54s"),
+    "sidecar-probe": ("startup.sidecarNotStarted", "3m5s"),
 }
 TRAIN = "Job/team-a/train"
 RESTART = parse_rfc3339("2026-06-01T00:00:00Z")
@@ -53,13 +53,13 @@ def test_the_exit_code_beside_a_real_kubelet(ganger, name):
 
 
 @pytest.mark.parametrize("name", UNDER_WAY)
-def test_what_is_under_way_says_where_and_since_when_and_is_waiting(name):
-    code, since = UNDER_WAY[name]
+def test_what_is_under_way_says_where_and_for_how_long_and_is_waiting(name):
+    code, age = UNDER_WAY[name]
     with case_of(CASES[name]["items"], TRAIN) as case:
         headline = why_job(case.cluster, case.ref).findings[0]
         (counted,) = JobsByCause(case.cluster).current()
     assert (headline.code, counted.code, counted.outlook) == (code, code, "waiting")
-    assert headline.text.endswith(f"on node n1 since 2026-12-26T{since}")
+    assert headline.text.endswith(f"on node n1 for {age}")
 
 
 @pytest.mark.parametrize(

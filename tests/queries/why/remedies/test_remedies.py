@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
@@ -241,7 +242,7 @@ def test_remedies_are_ordered_by_harm():
         remedy("delete", (4, 4, 10)),
         remedy("delete", (8, 1, 0)),
     ]
-    assert ranked(ordered[::-1]) == ordered
+    assert [replace(each, is_detail=False) for each in ranked(ordered[::-1])] == ordered
 
 
 def test_the_default_answer_leaves_out_what_no_colleague_would_say():

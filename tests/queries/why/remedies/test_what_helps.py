@@ -9,10 +9,12 @@ from hypothesis import strategies as st
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.counterfactuals.would_help import HelpfulChanges
-from ganger.domain.findings.phrase import Audience
+from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.queries.times.moments import Moment
+from ganger.queries.why.case.case import Case
 from ganger.queries.why.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.queries.why.question import advised
 from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store, open_store
 from support.objects.build import Manifest, composite, group, node, pod
@@ -106,7 +108,7 @@ CASES = [
             [group("trainer", 2), *gang(2, gpu=8)],
         ),
         GANG,
-        ["delete Pod default/notebook", "add a node like n1"],
+        ["add a node like n1", "delete Pod default/notebook"],
         id="a Pod on a node that is nearly free",
     ),
     pytest.param(
@@ -127,7 +129,7 @@ CASES = [
     pytest.param(
         then([pod("a")]),
         "Pod/default/a",
-        ["add a node with capacity for 1 Pod"],
+        ["add a node"],
         id="a node for next to nothing",
     ),
     pytest.param(
@@ -558,9 +560,12 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
 @given(batches=crowded())
 def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]) -> None:
     make = then(*batches)
-    help_ = offered(a_cluster(store, make), GANG)
-    event(f"{len(help_.changes)} changes")
-    for proved in help_.changes:
+    live = a_cluster(store, make)
+    case = Case(live.cluster, live.cluster.state.copy(), live.clock.now(), Ref.of(GANG))
+    remedies = advised(case, SearchBudget(None)).remedies
+    changes = [each for each in remedies if each.proved and each.edits and not each.rivals]
+    event(f"{len(changes)} changes")
+    for proved in changes:
         again = a_cluster(store, make)
         assert starts(again.cluster, again.clock, "PodGroup", "default/trainer", proved), Audience().text(
             proved.phrase
