@@ -201,7 +201,7 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
         before="0",
         after=str(number),
         for_job=number,
-        doubles_domain=key != HOSTNAME and max(numbers.values()) > max(sizes.values(), default=0),
+        doubles_domain=key != HOSTNAME and max(numbers.values()) >= max(sizes.values(), default=0),
     )
 
 

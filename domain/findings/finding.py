@@ -113,7 +113,7 @@ class Remedy(msgspec.Struct, frozen=True, kw_only=True):
 
     With `stops_no_work`, it only removes Pods that do no work: a deadlock, a leftover, or a Pod of the job
     that differs from its template. It `is_exact_repair` if it changes just the value that decides. It
-    `doubles_domain` if it adds more nodes to a rack or zone than the largest one has. With `is_detail`, the
+    `doubles_domain` if it adds as many nodes to a rack or zone as the largest one has. With `is_detail`, the
     default answer leaves it out.
 
     A combined remedy lists its remedies in `parts`. If a remedy changes the spec of waiting `pods`, its

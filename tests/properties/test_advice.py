@@ -1,6 +1,7 @@
 """The advice of `why` on busy clusters agrees with plain sums and enumeration."""
 
 import re
+from collections import Counter
 
 from hypothesis import example, given
 from hypothesis import strategies as st
@@ -13,7 +14,7 @@ from ganger.queries.overview import unstarted_jobs
 from ganger.queries.why.answer.headline import headline_of
 from ganger.queries.why.question import why_job
 from support.comparing.busy_sums import BusySums
-from support.objects.busy_clusters import BusyCluster, busy_clusters
+from support.objects.busy_clusters import POOL, POOLS, BusyCluster, busy_clusters
 from support.objects.small_clusters import RACK
 from support.questions.asking import case_of
 
@@ -87,6 +88,11 @@ def needs_idle_quota(busy, own):
     return any(empty.flavor_for(job, empty.used) and not sums.flavor_for(job, sums.used) for job in jobs)
 
 
+def exceeds_cluster(busy, job):
+    sizes = (POOLS[labels[POOL]] for labels in busy.nodes.values())
+    return sum(min(size[name] // job.requests[name] for name in job.requests) for size in sizes) < job.pods
+
+
 def is_ahead(busy, other, own):
     return (not other.job.is_urgent, other.job.name) < (not own.job.is_urgent, own.job.name)
 
@@ -102,7 +108,8 @@ def jobs_ahead(busy, own):
     def competes(other):
         if is_held:
             return other.job.team == team and (team in busy.strict or flavors(other.job) & flavors(own.job))
-        return set(sums.pools_of(other)) & set(sums.pools_of(own)) and can_start(busy, other)
+        pools = (Counter(POOLS[pool]) for pool in sums.pools_of(other) if pool in sums.pools_of(own))
+        return any(other.job.requests <= node for node in pools) and can_start(busy, other)
 
     return [e for e in sums.waiting if sums.is_held(e) == is_held and is_ahead(busy, e, own) and competes(e)]
 
@@ -127,10 +134,10 @@ def check_outlook(busy, own, answer):
         assert needs_idle_quota(busy, own)
         assert not remedies_of(answer, WAIT_FOR_JOBS)
         return
-    if waits and not BusySums(busy, running_jobs(busy) - {own.job.subject}).fits(own):
-        assert answer.outlook is Outlook.WAITING  # it gets by with a few Pods at a time, or after an idle job
-        return
     assert answer.outlook is (Outlook.WAITING if waits else Outlook.STUCK)
+    if waits and exceeds_cluster(busy, own.job):
+        assert answer.would_help[0].kind == "lowerMinimum"  # its Pods run in turn anyway
+        return
     assert (headline_of(answer).state == "cannot start") != waits
     assert answer.findings[0].summary.startswith("it waits") == waits
     assert len(remedies_of(answer, WAIT_FOR_JOBS)) == waits

@@ -13,6 +13,7 @@ from ganger.domain.state.objects import Pod
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.planned_pods import is_about_job, planned, selected_by_queue
 from ganger.queries.why.checks.awaited.ending_jobs import can_end, ending_pods, running_job_of
+from ganger.queries.why.checks.scheduling.empty_nodes import to_fit_nodes
 from ganger.queries.why.remedies.help_search import help_on, preempting_others
 from ganger.queries.why.trial.published_holds import under_published_policy
 from ganger.queries.why.trial.trial import Trial
@@ -59,6 +60,10 @@ class JobSearch:
         """Return the changes with which the job starts once the running jobs have ended."""
         trial = self._after_running_jobs
         return HelpfulChanges() if trial is self._trial else self._search(trial, REPAIRS)
+
+    def to_fit_nodes(self) -> frozenset[str]:
+        """Return the kinds of remedy that make the job smaller, if it exceeds a node or the cluster."""
+        return to_fit_nodes(self.plan.trial.state, self.plan.pods, self._case.job)
 
     def never_gets_nodes(self) -> bool:
         """Return True if the job is refused even after all jobs have ended that can."""

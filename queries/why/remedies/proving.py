@@ -24,8 +24,7 @@ from ganger.domain.findings.finding import (
 from ganger.domain.findings.harm import SMALLER, ranked_remedies
 from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.ending_jobs import Waiting, may_only_wait
-from ganger.queries.why.checks.scheduling.empty_nodes import to_fit_nodes
+from ganger.queries.why.checks.awaited.ending_jobs import Waiting, may_only_wait, runs_in_turn
 from ganger.queries.why.remedies.judging import cannot_start, tested, through_other_stages
 from ganger.queries.why.remedies.other_schedulers import drops_unjudged, within_its_queue
 from ganger.queries.why.remedies.side_effects import with_side_effects
@@ -211,8 +210,8 @@ class _RemedyTests:
             if (flag := search.preempting_others()) is not None:
                 yield through_other_stages(case, self._findings, flag)
         is_hopeless = self._waiting is Waiting.IN_VAIN or cannot_start(case, self._findings)
-        if is_hopeless:
-            self._fitting |= to_fit_nodes(search.plan.trial.state, search.plan.pods, case.job)
+        if is_hopeless := is_hopeless or (self._waiting is Waiting.UNKNOWN and runs_in_turn(case)):
+            self._fitting |= search.to_fit_nodes()
         repairs = search.repairs() if is_hopeless else None
         now = search.changes(has_repairs=bool(repairs and repairs.changes))
         self._not_tried |= dict.fromkeys(now.not_tried)

@@ -6,6 +6,7 @@ each job that has become needless is left out.
 
 from collections.abc import Sequence
 from functools import cache
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -23,11 +24,14 @@ from ganger.queries.why.checks.awaited.ending_jobs import (
     has_nodes_of_flavors,
     makes_room_for_itself,
     running_job_of,
+    runs_in_turn,
 )
 from ganger.queries.why.checks.awaited.examined import waiting_for
 from ganger.queries.why.remedies.job_remedies import with_victims
 from ganger.queries.why.remedies.job_search import JobSearch
 from ganger.queries.why.remedies.judging import tested, through_other_stages
+
+_IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as running Pods end"
 
 
 def search_wait(
@@ -39,12 +43,23 @@ def search_wait(
     if (wait := _wait_for_jobs(case, findings, budget)) is not None and not wait.remains:
         return Waiting.HELPS if wait.proved else Waiting.NOT_TESTED, wait
     queued, goes_on = queued_workload(case), makes_room_for_itself(case)
-    if goes_on and queued is not None and not queued.has_reservation:
+    is_held = queued is not None and not queued.has_reservation
+    if goes_on and queued is not None and is_held:
         goes_on = bool(has_nodes_of_flavors(queued))
-    if not goes_on and JobSearch(case, budget).never_gets_nodes():
-        return Waiting.IN_VAIN, None
-    has_reserved_nodes = case.state.gpu.holds or case.state.nominated
-    return Waiting.NOT_TESTED if has_reserved_nodes else Waiting.UNKNOWN, None
+    if (search := JobSearch(case, budget)).never_gets_nodes():
+        is_only_cause = all(each.is_shortage for each in findings if each.needs_change)
+        if is_only_cause and runs_in_turn(case) and not search.to_fit_nodes():
+            return Waiting.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
+        return Waiting.UNKNOWN if goes_on else Waiting.IN_VAIN, None
+    # A count decides if jobs that do not run yet have the nodes or the quota.
+    is_promised = case.state.gpu.holds or case.state.nominated or (is_held and not _proposed(findings))
+    return Waiting.NOT_TESTED if is_promised else Waiting.UNKNOWN, None
+
+
+def _proposed(findings: Sequence[Finding]) -> tuple[Ref, ...]:
+    """Return the jobs for which the checks of quota propose to wait."""
+    waits = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
+    return tuple(dict.fromkeys(Ref.of(subject) for each in waits for subject in each.subjects))
 
 
 def _wait_for_jobs(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
@@ -56,8 +71,7 @@ def _wait_for_jobs(case: Case, findings: Sequence[Finding], budget: SearchBudget
     def is_enough(jobs: tuple[Ref, ...]) -> bool:
         return not after_end_of(jobs).remains
 
-    proposed = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
-    for_quota = tuple(dict.fromkeys(Ref.of(subject) for each in proposed for subject in each.subjects))
+    for_quota = _proposed(findings)
     if for_quota and is_enough(for_quota):
         return after_end_of(for_quota)
     rest = case.after(waiting_for(case, for_quota).edits) if for_quota else case

@@ -141,6 +141,15 @@ def test_a_deadlock_in_the_way_is_removed_first_but_two_sweeps_are_none(completi
     assert told(*others, *job("train", 8, 2)).would_help[0].kind == first
 
 
+@pytest.mark.parametrize(("mode", "waits"), [("NonIndexed", True), ("Indexed", False)])
+def test_the_pods_of_a_plain_job_can_run_in_turn(mode, waits):
+    (owner, first), (_, second) = job("train", 32, 2), job("train", 32, 2)
+    owner["spec"] |= {"parallelism": 2, "completions": 2, "completionMode": mode}
+    second["metadata"] |= {"name": "train-1", "uid": "train-1"}
+    answered = told(server(32), *job("large", 32, nodeName="n"), owner, first, second)
+    assert ("can run in turn" in answered.would_help[0].change) == waits
+
+
 def test_a_new_node_has_the_daemon_set_pods_of_its_model():
     agents = thing("DaemonSet", "agent", api="apps/v1")
     answered = told(owned(server(1), agents), *job("train", 64, 2))

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from ganger.domain.counterfactuals.rivals import needs_only_resources
+from ganger.domain.counterfactuals.rivals import needs_only_resources, single_pods
 from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.finding import BEHIND_CODES, QUOTA_CODES, Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
@@ -21,7 +21,7 @@ from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.checks.awaited.standstill import standstill_of
 from ganger.queries.why.checks.pod_faults import pods_needed
-from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
+from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one, has_lone_pods
 from ganger.queries.why.checks.scheduling.free_room import FreeRoom
 from ganger.worker.object_views import record_of
 
@@ -96,6 +96,24 @@ def can_end(case: Case, ref: Ref) -> bool:
     other = case.about(ref)
     pods_end = all(pod_ends(case, pod) for pod in other.job.bound)
     return pods_end and not lacks_pods(other) and standstill_of(case, ref) is None
+
+
+def runs_later(case: Case, ref: Ref) -> bool:
+    """Return True if the job `ref` only waits for nodes, gets them when running jobs end, and ends itself."""
+    other = case.about(ref)
+    pods_end = other.job.pending and all(pod_ends(case, pod) for pod in other.job.pods)
+    return bool(pods_end and (fits_when_jobs_end(other) or runs_in_turn(other)))
+
+
+def runs_in_turn(case: Case) -> bool:
+    """Return True for a batch Job whose Pods need not meet, if one of them has a place when jobs end."""
+    job, queued = case.job, queued_workload(case)
+    if not (job.parts and has_lone_pods(job.parts[0]) and makes_room_for_itself(case)):
+        return False
+    if queued is not None and not queued.has_reservation:
+        return bool(fits_when_jobs_end(case))
+    plain = (pod.spec.shape for pod in job.pending[:1] if needs_only_resources(case.state, pod))
+    return any(_has_places(case, single_pods(shape, 1, 0, "")) for shape in plain)
 
 
 def lacks_pods(case: Case) -> bool:
@@ -222,7 +240,7 @@ def turn_comes(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
 
 
 def _has_quota(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> bool | None:
-    """Return None if it needs the quota of a job whose Pods all wait, since that job may never run."""
+    """Return None if it needs the quota of a job whose Pods all wait, and may never run."""
     case, tree, queue = queued.case, queued.tree, queued.queue
     if queue is None:
         return None
@@ -230,7 +248,7 @@ def _has_quota(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> boo
     def will_end(workload: str, with_idle: bool) -> bool:
         members = case.state.members_of(workload)
         if members.created and not members.bound:
-            return with_idle
+            return with_idle or runs_later(case, queued.job_of(workload))
         return all(pod_ends(case, case.state.pods[key]) for key in members.bound)
 
     def free_quota(with_idle: bool) -> Mapping[object, int]:

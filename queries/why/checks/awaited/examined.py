@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.deadlines import soonest_first
 from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.ending_jobs import can_end, lacks_pods
+from ganger.queries.why.checks.awaited.ending_jobs import can_end, lacks_pods, runs_later
 from ganger.queries.why.checks.awaited.standstill import Standstill, ending, examines_others, standstill_of
 
 MOST_EXAMINED: Final = 100
@@ -37,11 +37,13 @@ def examined(case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: IsEno
     if awaited or not is_enough(jobs):
         return finding
     lasting = [job for job in ends if not ends[job]]
-    is_idle = any(lacks_pods(case.about(job)) for job in lasting)
+    idle = [job for job in lasting if lacks_pods(case.about(job))]
+    if idle and is_enough([*ending_jobs, *(job for job in idle if runs_later(case, job))]):
+        return finding
     verb = number_of(len(lasting), "does", "do")
-    clause = (*few_of((job,) for job in lasting), f" {verb} not {'run yet' if is_idle else 'end'}")
+    clause = (*few_of((job,) for job in lasting), f" {verb} not {'run yet' if idle else 'end'}")
     clauses = (*finding.clauses[:3], clause, *finding.clauses[3:])  # after the figures and the users
-    return replace(finding, clauses=clauses, is_used_by_others=None if is_idle else False)
+    return replace(finding, clauses=clauses, is_used_by_others=None if idle else False)
 
 
 def waiting_for(case: Case, jobs: Sequence[Ref]) -> Remedy:

@@ -1,9 +1,10 @@
 """The line of a job: the other jobs that wait for the same quota or the same nodes."""
 
 from collections.abc import Iterable, Iterator
+from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ganger.domain.counterfactuals.rivals import waiting_rivals
+from ganger.domain.counterfactuals.rivals import single_pods, waiting_rivals
 from ganger.domain.explaining.queue_listing import order_at
 from ganger.domain.explaining.waiting.contention import entity_waits_since
 from ganger.domain.findings.finding import Finding, Stage
@@ -81,13 +82,17 @@ def _for_nodes(case: Case, resource: str | None) -> Line | None:
     usage, empty, pods = state.nodes.for_cycle(), FreeRoom(state, is_empty=True), list(state.pending_of(own))
     asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
     allowed, known = eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
+    own_nodes = FreeRoom(state, is_empty=True)
+    own_nodes.leave_out(compress(usage.names, ~allowed))
 
     def competes(waiting: Entity | Pod, demand: Demand) -> bool:
         if demand not in known:
             shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
-            shares_nodes = any((eligibility(usage, shape).allowed & allowed).any() for shape in shapes)
-            has_devices = bool(state.devices.classes)
-            known[demand] = shares_nodes and (has_devices or empty.may_hold(demand))
+            if state.devices.classes:  # no count covers devices
+                known[demand] = any((eligibility(usage, shape).allowed & allowed).any() for shape in shapes)
+            else:
+                shares_nodes = any(own_nodes.may_hold(single_pods(shape, 1, 0, "")) for shape in shapes)
+                known[demand] = shares_nodes and empty.may_hold(demand)
         pod = waiting if isinstance(waiting, Pod) else next(state.pending_of(waiting))
         return known[demand] and (bool(state.devices.classes) or may_get_nodes(case, demand, pod))
 

@@ -24,7 +24,7 @@ from ganger.queries.why.checks.creation.quota_rivals import demands_of
 from ganger.queries.why.checks.creation.quota_usage import uses_of
 from ganger.queries.why.checks.creation.template_check import CreationCheck
 from ganger.queries.why.checks.scheduling.deadlock import deadlock_finding, waits_for_its_pods
-from ganger.queries.why.checks.scheduling.empty_nodes import is_batch_job
+from ganger.queries.why.checks.scheduling.empty_nodes import has_lone_pods
 
 
 class _Share(NamedTuple):
@@ -51,12 +51,10 @@ class QuotaDeadlock(CreationCheck):
 
 
 def _is_half_created(job: JobView) -> bool:
-    """The Pods of a batch Job without indexes cannot address each other, so they end one by one."""
     top = job.parts[0] if job.parts else None
     if top is None or top.manifest is None or not job.missing or job.pending or spare_of(job):
         return False
-    is_batch = is_batch_job(top) and top.manifest["spec"].get("completionMode") != "Indexed"
-    return not is_batch and waits_for_its_pods(job)
+    return not has_lone_pods(top) and waits_for_its_pods(job)
 
 
 def _half_created(case: Case) -> list[Case]:

@@ -99,6 +99,11 @@ def is_batch_job(part: JobPart) -> bool:
     )
 
 
+def has_lone_pods(part: JobPart) -> bool:
+    """Return True for a batch Job without indexes: its Pods cannot address each other."""
+    return is_batch_job(part) and (part.manifest or {}).get("spec", {}).get("completionMode") != "Indexed"
+
+
 def never_fits_whole(case: Case) -> bool:
     """Whether a job that is no gang, but needs its Pods at once, lacks places beside those that it has."""
     job = case.job

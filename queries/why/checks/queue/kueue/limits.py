@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.phrase import Phrase, joined
 from ganger.domain.kube.ages import for_so_long
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.wording import named, number_of
@@ -219,13 +219,14 @@ def _holders(
         borrowed = readable(pair.resource, tree.borrowed(each, pair))
         yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
     holders = queued.holders(short)
-    for holder in holders[:_NAMED_HOLDERS]:
-        yield _holding(queued, holder, pair, unit)
+    users = [_holding(queued, holder, pair, unit) for holder in holders[:_NAMED_HOLDERS]]
     if rest := holders[_NAMED_HOLDERS:]:
         amount = readable(
             pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
         )
-        yield (f"{len(rest)} more {number_of(len(rest), 'uses', 'use')} {amount}{unit}",)
+        users.append((f"{len(rest)} more {number_of(len(rest), 'uses', 'use')} {amount}{unit}",))
+    if users:
+        yield joined(users, "; ")
 
 
 def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: str) -> Phrase:
