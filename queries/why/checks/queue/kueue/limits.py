@@ -50,7 +50,8 @@ class QueueLimitsCheck(Check):
         rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
         # The rule that decides stands before the users of the quota: a short answer cuts the last clauses.
         deciding = (each for each in rules if each.rule != "reclaimWithinCohort" or _has_lent(queued, queue))
-        clauses[1:1] = filter(None, (_shared_why_kept(queued, queue, each) for each in deciding))
+        place = 1 if sum(map(bool, map(shortages, failed))) == 1 else len(clauses)
+        clauses[place:place] = filter(None, (_shared_why_kept(queued, queue, each) for each in deciding))
         clauses[:0] = _earlier_pod_sets(queued, failed)
         remedies = list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
@@ -173,6 +174,7 @@ def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) 
         has = f"uses {quota}: it has {free} free, and may borrow {more} more"
     elif short.request <= short.most:
         has = f"has {readable(resource, short.free)} free, of a nominalQuota of {readable(resource, nominal)}"
+        has += f"; it has lent {readable(resource, unused - short.free)}" if short.free < unused else ""
     elif short.most == nominal:
         has = f"has a nominalQuota of {readable(resource, nominal)}"
     else:
