@@ -34,7 +34,9 @@ def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         room = max(left, _SHORTEST_CAUSE) * (1 if screen.is_pipe else _LINES_OF_CAUSE)
         for row, each in zip(rows, jobs.items, strict=True):
             cause = each.findings[0]
-            row.append(shortened(cause.text if len(cause.text) <= room else cause.details, room))
+            words = cause.text if len(cause.text) <= room else cause.details
+            is_quote = cause.said is not None and words.startswith(f"{cause.said.by} says: ")
+            row.append(words if is_quote and screen.is_pipe else shortened(words, room))
         page.gap()
         add_listing(page, (*heads, "CAUSE"), rows, align="<>><<~")
     if jobs.guessed:

@@ -94,7 +94,7 @@ def test_remedies_name_jobs_and_spare_the_own_one(tmp_path):
 
 def test_a_job_does_not_preempt_itself(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
-        assert [each.kind for each in helps(case).values()] == ["addNodes", "lowerMinimum"]
+        assert [each.kind for each in helps(case).values()] == ["lowerMinimum", "addNodes"]
 
 
 def test_a_job_of_another_namespace_is_hidden(tmp_path):
