@@ -101,6 +101,8 @@ def can_end(case: Case, ref: Ref) -> bool:
 def runs_later(case: Case, ref: Ref) -> bool:
     """Return True if the job `ref` only waits for nodes, gets them when running jobs end, and ends itself."""
     other = case.about(ref)
+    if (queued := queued_workload(other)) is not None and not queued.has_reservation:
+        return False  # an elastic job can have quota, and wait for more
     pods_end = other.job.pending and all(pod_ends(case, pod) for pod in other.job.pods)
     return bool(pods_end and (fits_when_jobs_end(other) or runs_in_turn(other)))
 
