@@ -7,7 +7,7 @@ start beside its job.
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -37,6 +37,9 @@ from ganger.queries.why.checks.awaited.line import (
     place_in_line,
 )
 from ganger.queries.why.trial.admitted_gangs import priority_of
+
+if TYPE_CHECKING:
+    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
 
 _MOST_TRIED: Final = 16
 """So many rivals of one remedy are scheduled on a copy. For the others, a count decides."""
@@ -131,7 +134,9 @@ def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, li
     if is_anew or _is_gradual(remedy):
         settled = queued.settlement_of_others
     elif queued.workload.key in settled.admitted:
-        return []
+        return (
+            [] if is_strict else list(map((queued_workload(case) or queued).job_of, _strict_rivals(queued)))
+        )
     own = {queued.workload.key, *(each.key for each in queued.siblings)}
     keys = [
         key
@@ -141,6 +146,20 @@ def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, li
     keys += [key for key in (queued.admission.ahead, *queued.admission.blocked_by) if key]
     jobs = map((queued_workload(case) or queued).job_of, keys)
     return [job for job in dict.fromkeys(jobs) if not (is_strict and job in line.behind)]
+
+
+def _strict_rivals(queued: "QueuedWorkload") -> list[str]:
+    """Return the Workloads of StrictFIFO queues that would get the quota, if this job did not.
+
+    Kueue tries these all the time. It has put this job aside, and takes it up again a moment after a change.
+    """
+    objects = queued.objects
+    strict = {name for name, each in objects.cluster_queues.items() if each.queueing_strategy == "StrictFIFO"}
+    return [
+        key
+        for key, admission in (queued.settlement_of_others.admitted.items() if strict else ())
+        if admission.cluster_queue in strict and key not in queued.settlement.admitted
+    ]
 
 
 def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> Iterator[_Rival]:

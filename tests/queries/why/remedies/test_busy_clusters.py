@@ -80,6 +80,14 @@ def test_the_default_answer_shows_a_tested_remedy_within_its_lines(number, tmp_p
     assert len(out.splitlines()) <= USUAL_LINES
 
 
+def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():
+    """Under a real Kueue, it got the quota."""
+    cluster = BusyCluster(34, waiting=8, kueue=True)
+    told = answer(cluster.objects, "Job/vision/j021", forks=300)
+    (raised,) = (each for each in told.would_help if each.kind == "raiseQuota+addNodes")
+    assert "Job/speech/j022" in raised.rivals
+
+
 def test_a_search_at_its_limit_has_found_nodes_and_says_what_it_did_not_try():
     cluster = BusyCluster(1, waiting=100, kueue=False)
     told = answer(cluster.objects, cluster.waiting[-1].subject, forks=12)
