@@ -180,7 +180,7 @@ def add_remedies(
         page.passage("Would help", wrapped(none, width, None if is_whole else page.scaled(3)))
     page.passage("", limit)
     page.passage("Note", notes(shown))
-    return sum(each not in shown and (each.then_waits or not each.remains) for each in every)
+    return sum(each not in shown and not each.is_not_enough for each in every)
 
 
 def _limit_of_search(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:

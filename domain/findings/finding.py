@@ -98,6 +98,8 @@ WAIT_FOR_JOBS: Final = "waitForJobs"
 QUOTA_CODES: Final = ("queue.quotaExceeded", "queue.overLimit", "creation.quotaExceeded")
 BEHIND_CODES: Final = ("queue.behindAnother", "queue.borrowingBlocked")
 """The causes that a job would not have if no other job waited."""
+BEFORE_NODES_CODES: Final = (*QUOTA_CODES, *BEHIND_CODES, "queue.topology")
+"""The causes before the scheduling stage that more quota or more nodes can lift."""
 
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
@@ -228,6 +230,11 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         place = 2 if self.clauses and _goes_on(self.clauses[0]) else 1
         return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
 
+    def without_wait(self) -> "Finding":
+        """Return this finding without the remedy to wait for other jobs."""
+        kept = tuple(each for each in self.remedies if each.kind != WAIT_FOR_JOBS)
+        return msgspec.structs.replace(self, remedies=kept)
+
     @property
     def needs_change(self) -> bool:
         """Whether the job does not pass it, now or later, unless something changes."""
@@ -242,7 +249,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     def is_about_room(self) -> bool:
         """Whether it is about the nodes or the quota for the job, and not about a rule for each Pod."""
         is_of_nodes = self.stage is Stage.SCHEDULING and self.code != "scheduling.minimum"
-        return is_of_nodes or self.code in (*QUOTA_CODES, *BEHIND_CODES, "queue.topology")
+        return is_of_nodes or self.code in BEFORE_NODES_CODES
 
 
 def _goes_on(clause: Phrase) -> bool:

@@ -43,9 +43,8 @@ def with_help(
     if Ref.of(job.subject) in made:
         made.update(_made_for(case.job, before))
         remedies = [_before_submission(case, each, made) for each in remedies]
-        remedies.sort(
-            key=lambda each: (each.is_detail, each.kind != "changeTemplate")
-        )  # now that harms no job
+        # Before a job is submitted, a change of its template does no harm.
+        remedies.sort(key=lambda each: (each.is_detail, each.kind != "changeTemplate"))
     shown = filter(None, (_in_manifests(each, {*applied, *made}) for each in remedies))
     return replace(
         job,

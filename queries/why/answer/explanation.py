@@ -89,6 +89,11 @@ class HelpfulChange(ExplanationPart, frozen=True, kw_only=True):
     level: int = 1
     """The level of detail from which the text shows the change: 1 or 2."""
 
+    @property
+    def is_not_enough(self) -> bool:
+        """Whether a cause `remains` that the end of running jobs does not remove."""
+        return bool(self.remains) and not self.then_waits
+
 
 class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
     """The version of Kubernetes by whose rules ganger evaluated the object."""

@@ -155,15 +155,13 @@ def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
     """The changes that would help, each once. One that is not enough has no commands."""
     first: dict[str, HelpfulChange] = {}
     for each in changes:
-        first.setdefault(
-            each.change, replace(each, commands=()) if each.remains and not each.then_waits else each
-        )
+        first.setdefault(each.change, replace(each, commands=()) if each.is_not_enough else each)
     return list(first.values())
 
 
 def result_of(change: HelpfulChange) -> str:
     """What the test of a change has shown, and what it means for other jobs."""
-    if change.remains and not change.then_waits:
+    if change.is_not_enough:
         return f"not enough: {change.remains}"
     result = (
         "then it waits for running jobs" if change.then_waits else "tested" if change.proved else "not tested"

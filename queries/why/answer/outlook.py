@@ -129,7 +129,7 @@ def _is_proposed(findings: Sequence[Finding]) -> bool:
 def _without_waiting(main: Finding, findings: Sequence[Finding]) -> list[Finding]:
     """Return `findings` with `main` as the headline of a job for which waiting is in vain."""
     every = (replace(main, is_used_by_others=False), *findings[1:])
-    return [replace(e, remedies=tuple(one for one in e.remedies if one.kind != WAIT_FOR_JOBS)) for e in every]
+    return [each.without_wait() for each in every]
 
 
 # The line

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.finding import (
-    BEHIND_CODES,
+    BEFORE_NODES_CODES,
     QUOTA_CODES,
     WAIT_FOR_JOBS,
     WAIT_FOR_RETRY,
@@ -28,9 +28,6 @@ from ganger.queries.why.checks.awaited.ending_jobs import Waiting, may_only_wait
 from ganger.queries.why.remedies.judging import cannot_start, tested, through_other_stages
 from ganger.queries.why.remedies.other_schedulers import drops_unjudged, within_its_queue
 from ganger.queries.why.remedies.side_effects import with_side_effects
-
-_OF_QUOTA: Final = (*QUOTA_CODES, *BEHIND_CODES, "queue.topology")
-"""The causes before the scheduling stage that more quota or more nodes can lift."""
 
 _NOT_BY_ROOM: Final = ("scheduling.wouldNotBind", "scheduling.neededMember", "scheduling.memberStuck")
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
@@ -132,10 +129,7 @@ class _RemedyTests:
         """Return the findings with one remedy to wait, for all stages, in place of those of the checks."""
         case, findings = self._case, self._findings
         if findings and cannot_start(case, findings):
-            return [
-                replace(each, remedies=tuple(one for one in each.remedies if one.kind != WAIT_FOR_JOBS))
-                for each in findings
-            ]
+            return [each.without_wait() for each in findings]
         if may_only_wait(findings) and not self._waits_for_stuck_member():
             from ganger.queries.why.remedies.waiting import search_wait
 
@@ -210,7 +204,8 @@ class _RemedyTests:
             if (flag := search.preempting_others()) is not None:
                 yield through_other_stages(case, self._findings, flag)
         is_hopeless = self._waiting is Waiting.IN_VAIN or cannot_start(case, self._findings)
-        if is_hopeless := is_hopeless or (self._waiting is Waiting.UNKNOWN and runs_in_turn(case)):
+        is_hopeless = is_hopeless or (self._waiting is Waiting.UNKNOWN and runs_in_turn(case))
+        if is_hopeless:
             self._fitting |= search.to_fit_nodes()
         repairs = search.repairs() if is_hopeless else None
         now = search.changes(has_repairs=bool(repairs and repairs.changes))
@@ -246,7 +241,7 @@ def _needs_more(finding: Finding) -> bool:
     """Whether the job lacks quota, or is about to get quota and would then lack nodes."""
     if any(each.kind == WAIT_FOR_RETRY and each.remains for each in finding.remedies):
         return True
-    return finding.code in _OF_QUOTA and finding.needs_change
+    return finding.code in BEFORE_NODES_CODES and finding.needs_change
 
 
 def _is_enough_more(remedy: Remedy) -> bool:

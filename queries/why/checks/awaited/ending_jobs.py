@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from ganger.domain.counterfactuals.rivals import needs_only_resources, single_pods
 from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.findings.finding import BEHIND_CODES, QUOTA_CODES, Effect, Finding, Stage
+from ganger.domain.findings.finding import BEFORE_NODES_CODES, Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
@@ -34,9 +34,7 @@ if TYPE_CHECKING:
 _OF_TURNS: Final = frozenset(
     (
         *(f"scheduling.{cause}" for cause in (*CauseKind, "room", "roomByPreemption", "heldForAnother")),
-        *QUOTA_CODES,
-        *BEHIND_CODES,
-        "queue.topology",
+        *BEFORE_NODES_CODES,
         "queue.noReclaim",
     )
 )

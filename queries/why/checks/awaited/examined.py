@@ -74,7 +74,7 @@ def with_standstills(
     told = enough or list(stalled.values())
     clauses = [each.clause for each in told[:_MOST_TOLD]]
     steps = list(_remedies(told)) if enough or not can_wait else []
-    kept = (each for each in finding.remedies if can_wait or each.kind != WAIT_FOR_JOBS)
+    kept = (finding if can_wait else finding.without_wait()).remedies
     may_end = None if all(each.has_time_limit for each in told) else False
     return replace(
         finding.with_early_clauses(clauses),

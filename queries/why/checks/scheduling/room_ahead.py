@@ -156,9 +156,8 @@ def _if_admitted(unit: SchedulingUnit, system: "Adapter") -> Iterator[Finding]:
         yield replace(found, agrees=unit.dry_run.agrees or None)
     else:
         found = _room(status, _room_for(opinion), *cause_clauses(unit.dry_run.decided))
-        tried = [
-            opinion.before.pods[key] for key in opinion.decision.pods
-        ]  # also those that are not made yet
+        # The Pods that were tried include those that are not made yet.
+        tried = [opinion.before.pods[key] for key in opinion.decision.pods]
         found = _if_never(found, never_fits(opinion.before, tried, group))
         yield replace(about_cause(found, unit.dry_run.decided), agrees=unit.dry_run.agrees or None)
 

@@ -3,7 +3,6 @@
 import json
 
 import pytest
-from msgspec.structs import replace
 
 from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
@@ -239,10 +238,10 @@ def test_remedies_are_ordered_by_harm():
         remedy("deletePolicy"),
         remedy("raiseQuota", (4, 4, 900)),
         remedy("raisePriority", (1, 1, 0)),
-        remedy("delete", (4, 4, 10)),
-        remedy("delete", (8, 1, 0)),
+        remedy("delete", (4, 4, 10), is_detail=True),
+        remedy("delete", (8, 1, 0), is_detail=True),
     ]
-    assert [replace(each, is_detail=False) for each in ranked(ordered[::-1])] == ordered
+    assert ranked(ordered[::-1]) == ordered
 
 
 def test_the_default_answer_leaves_out_what_no_colleague_would_say():
