@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
 from ganger.domain.state.objects import Rack
-from ganger.live.observing.kept_objects import KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
+from ganger.live.observing.kept_objects import Kept, KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
 from ganger.live.observing.verdicts import Verdict, repeated
 
 
@@ -79,6 +79,9 @@ class Adapter(ABC):
 
     kinds: ClassVar[frozenset[tuple[str, str]]] = frozenset()
     """The API group and kind of the objects that are gangs."""
+
+    form: ClassVar[type[Kept]] = Kept
+    """The fields that `gang` reads of such an object. A dump has no others."""
 
     schedulers: ClassVar[frozenset[str]] = frozenset()
     """What its scheduler and its controllers call themselves in `schedulerName` and in Events."""

@@ -25,6 +25,7 @@ class Coscheduling(Adapter):
 
     system = "coscheduling"
     kinds = frozenset({("scheduling.x-k8s.io", "PodGroup")})
+    form = _CoschedulingPodGroup
     schedulers = frozenset({"scheduler-plugins-scheduler"})
     vague = re.compile(r"\d (optimistic rejection in PostFilter|rejection in Unreserve)\b")
 

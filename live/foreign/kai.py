@@ -67,6 +67,7 @@ class Kai(Adapter):
 
     system = "KAI"
     kinds = frozenset({("scheduling.run.ai", "PodGroup")})
+    form = _KaiPodGroup
     schedulers = frozenset({KAI_SCHEDULER})
     has_queues = True
     requests_in = (FRACTION, MEMORY)

@@ -89,6 +89,7 @@ class Kueue(Adapter):
 
     system = "Kueue"
     kinds = frozenset({("kueue.x-k8s.io", "Workload")})
+    form = _KueueWorkload
     schedulers = frozenset({"kueue-admission", "pod-kueue-controller"})
     schedules = False
     minimum_is_size = True

@@ -18,6 +18,9 @@ from ganger.live.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS
 from ganger.live.observing.kept_objects import Kept, KeptMetadata, KeptPod, KeptPodSpec
 from ganger.live.observing.observed_pods import EncodedPod
 
+LEADER_ANNOTATIONS: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
+"""Those that `later_in_job` reads."""
+
 _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 _WORKER_INDEX: Final = "leaderworkerset.sigs.k8s.io/worker-index"
 

@@ -71,6 +71,7 @@ class Volcano(Adapter):
 
     system = "Volcano"
     kinds = frozenset({("scheduling.volcano.sh", "PodGroup")})
+    form = _VolcanoPodGroup
     schedulers = frozenset({_SCHEDULER})
     has_queues = True
     not_admitted = "not admitted to its queue"

@@ -5,60 +5,53 @@ opaque configuration.
 """
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube import kinds
-
-_Fields: TypeAlias = Mapping[str, "_Fields | None"]
-"""The kept fields of an object, or of each item of a list. None keeps all of a field."""
-
-
-def _fields(whole: str = "", **in_part: _Fields) -> _Fields:
-    return {**dict.fromkeys(whole.split()), **in_part}
-
+from ganger.live.read_kinds.declaration import Fields, Value, fields
 
 _OF_VOLUME: Final = "accessModes storageClassName volumeAttributesClassName volumeMode"
-_CLAIM_SPEC: Final = _fields(devices=_fields("constraints requests"))
+_CLAIM_SPEC: Final = fields(devices=fields("constraints requests"))
 
-_KEPT: Final[Mapping[kinds.Kind, _Fields]] = {
-    kinds.STORAGE_CLASS: _fields(
+CLAIM_FIELDS: Final[Mapping[kinds.Kind, Fields]] = {
+    kinds.STORAGE_CLASS: fields(
         "allowVolumeExpansion allowedTopologies provisioner reclaimPolicy volumeBindingMode"
     ),
-    kinds.CSI_DRIVER: _fields(
-        spec=_fields(
+    kinds.CSI_DRIVER: fields(
+        spec=fields(
             "attachRequired podInfoOnMount preventPodSchedulingIfMissing requiresRepublish "
             "storageCapacity volumeLifecycleModes"
         )
     ),
-    kinds.CSI_NODE: _fields(spec=_fields(drivers=_fields("allocatable name"))),
-    kinds.CSI_STORAGE_CAPACITY: _fields("capacity maximumVolumeSize nodeTopology storageClassName"),
-    kinds.PERSISTENT_VOLUME: _fields(
-        spec=_fields(
+    kinds.CSI_NODE: fields(spec=fields(drivers=fields("allocatable name"))),
+    kinds.CSI_STORAGE_CAPACITY: fields("capacity maximumVolumeSize nodeTopology storageClassName"),
+    kinds.PERSISTENT_VOLUME: fields(
+        spec=fields(
             f"{_OF_VOLUME} capacity nodeAffinity persistentVolumeReclaimPolicy",
-            claimRef=_fields("name namespace uid"),
-            csi=_fields("driver volumeHandle"),
+            claimRef=fields("name namespace uid"),
+            csi=fields("driver volumeHandle"),
         ),
-        status=_fields("phase reason"),
+        status=fields("phase reason"),
     ),
-    kinds.PERSISTENT_VOLUME_CLAIM: _fields(
-        spec=_fields(f"{_OF_VOLUME} resources selector volumeName"),
-        status=_fields("accessModes capacity phase"),
+    kinds.PERSISTENT_VOLUME_CLAIM: fields(
+        spec=fields(f"{_OF_VOLUME} resources selector volumeName"),
+        status=fields("accessModes capacity phase"),
     ),
-    kinds.VOLUME_ATTACHMENT: _fields(
-        spec=_fields("attacher nodeName", source=_fields("persistentVolumeName")), status=_fields("attached")
+    kinds.VOLUME_ATTACHMENT: fields(
+        spec=fields("attacher nodeName", source=fields("persistentVolumeName")), status=fields("attached")
     ),
-    kinds.DEVICE_CLASS: _fields(spec=_fields("extendedResourceName selectors")),
-    kinds.RESOURCE_SLICE: _fields("spec"),
-    kinds.DEVICE_TAINT_RULE: _fields("spec"),
-    kinds.RESOURCE_CLAIM_TEMPLATE: _fields(spec=_fields(spec=_CLAIM_SPEC)),
-    kinds.RESOURCE_CLAIM: _fields(
+    kinds.DEVICE_CLASS: fields(spec=fields("extendedResourceName selectors")),
+    kinds.RESOURCE_SLICE: fields("spec"),
+    kinds.DEVICE_TAINT_RULE: fields("spec"),
+    kinds.RESOURCE_CLAIM_TEMPLATE: fields(spec=fields(spec=_CLAIM_SPEC)),
+    kinds.RESOURCE_CLAIM: fields(
         spec=_CLAIM_SPEC,
-        status=_fields(
+        status=fields(
             "reservedFor",
-            allocation=_fields("allocationTimestamp nodeSelector", devices=_fields("results")),
-            devices=_fields("device driver pool shareID", conditions=_fields("status type")),
+            allocation=fields("allocationTimestamp nodeSelector", devices=fields("results")),
+            devices=fields("device driver pool shareID", conditions=fields("status type")),
         ),
     ),
 }
@@ -69,7 +62,9 @@ def kept_fields(kind: kinds.Kind, manifest: Mapping[str, Any]) -> dict[str, Any]
 
     Its quantities are canonical, as after admission. Raises BadRequest for a value of the wrong type.
     """
-    return dict(decode(RULES[kind.name].model, kind, kind.version, _only(manifest, _KEPT[kind])).dump())
+    return dict(
+        decode(RULES[kind.name].model, kind, kind.version, _only(manifest, CLAIM_FIELDS[kind])).dump()
+    )
 
 
 def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
@@ -87,10 +82,10 @@ def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
                 request["exactly"] = {field: request.pop(field) for field in list(request) if field != "name"}
 
 
-def _only(value: Any, fields: _Fields | None) -> Any:
+def _only(value: Any, kept: Fields | Value) -> Any:
     """A value of the wrong type stays, so that the check of types names it."""
-    if fields is None or not isinstance(value, dict | list):
+    if isinstance(kept, Value) or not isinstance(value, dict | list):
         return value
     if isinstance(value, list):
-        return [_only(item, fields) for item in value]
-    return {name: _only(item, fields[name]) for name, item in value.items() if name in fields}
+        return [_only(item, kept) for item in value]
+    return {name: _only(item, kept[name]) for name, item in value.items() if name in kept}

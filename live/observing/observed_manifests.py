@@ -32,7 +32,8 @@ from ganger.live.observing.kept_objects import KeptCondition, KeptMetadata, Kept
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
 
-_KEPT_FIELDS: Final = ("globalDefault", "preemptionPolicy", "spec", "status", "value")
+WHOLE_FIELDS: Final = ("globalDefault", "preemptionPolicy", "spec", "status", "value")
+"""Kept of the kinds that have no list of their own."""
 _LONGEST_NAME: Final = 600
 """An entry of an index of PostgreSQL has at most 2,704 bytes, and a character up to four."""
 
@@ -84,7 +85,7 @@ def manifest_of(kind: Kind, metadata: KeptMetadata, body: dict[str, Any]) -> msg
     if kind in CLAIM_KINDS:
         upgrade_to_v1(kind, body)
         return msgspec.Raw(canonical(kept_fields(kind, body) | own))
-    kept = {field: body[field] for field in _KEPT_FIELDS if field in body} | own
+    kept = {field: body[field] for field in WHOLE_FIELDS if field in body} | own
     if kind in GROUP_KINDS and (claims := kept.pop("status", {}).get("resourceClaimStatuses")):
         kept["status"] = {"resourceClaimStatuses": claims}
     return msgspec.Raw(canonical(kept))

@@ -54,7 +54,9 @@ class _SizedStatus(_Sized):
     init_container_statuses: list[_Sized] | None = None
 
 
-class _SizedPod(Kept):
+class SizedPod(Kept):
+    """The amounts that a Pod asks for, and those that it has."""
+
     spec: _SizedSpec
     status: _SizedStatus = msgspec.field(default_factory=_SizedStatus)
 
@@ -65,7 +67,7 @@ def with_counted_requests(pod: KeptPod, source: Source) -> dict[str, Any] | None
     unchanged = 1 if pod.metadata.deletion_timestamp is None else 2
     if not pod.spec.node_name or (pod.metadata.generation or 0) <= unchanged:
         return None
-    counted = _other_than_desired(read_as(source, _SizedPod))
+    counted = _other_than_desired(read_as(source, SizedPod))
     if not counted:
         return None
     manifest = whole(source)
@@ -73,7 +75,7 @@ def with_counted_requests(pod: KeptPod, source: Source) -> dict[str, Any] | None
     return manifest
 
 
-def _other_than_desired(pod: _SizedPod) -> dict[str, str]:
+def _other_than_desired(pod: SizedPod) -> dict[str, str]:
     """The counted amounts that are not those of the spec."""
     desired = _spec_with(pod, lambda _: None)
     allocated = _spec_with(pod, lambda status: status.allocated_resources)
@@ -87,7 +89,7 @@ def _other_than_desired(pod: _SizedPod) -> dict[str, str]:
     return {name: quantity_of(name, most) for name, most in counted.items() if most != asked.get(name, 0)}
 
 
-def _spec_with(pod: _SizedPod, reported: Callable[[_Sized], _Requests | None]) -> dict[str, Any]:
+def _spec_with(pod: SizedPod, reported: Callable[[_Sized], _Requests | None]) -> dict[str, Any]:
     """The spec of `pod`, in which the requests are those that a status has `reported`, if it has any."""
     spec, status = pod.spec, pod.status
     statuses = (*(status.container_statuses or ()), *(status.init_container_statuses or ()))

@@ -2,7 +2,7 @@
 
 import enum
 from collections.abc import Callable, Mapping
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias, get_args
 
 import msgspec
 
@@ -55,6 +55,17 @@ SLICE_LAYERS: Final = "kueue.x-k8s.io/podset-slice-required-topology-constraints
 def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fields:
     """`fields("suspend parallelism", "queue", template=Value.POD_TEMPLATE)`."""
     return {**dict.fromkeys(plain.split(), Value.PLAIN), **dict.fromkeys(names.split(), Value.NAME), **others}
+
+
+def fields_of(struct: type[msgspec.Struct]) -> Fields:
+    """Return the fields that are read when an object is decoded as `struct`."""
+    return {field.encode_name: _inner(field.type) or Value.PLAIN for field in msgspec.structs.fields(struct)}
+
+
+def _inner(annotation: Any) -> Fields | None:
+    if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
+        return fields_of(annotation)
+    return next(filter(None, map(_inner, get_args(annotation))), None)
 
 
 class ReadKind(NamedTuple):

@@ -15,7 +15,7 @@ from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
 from ganger.live.read_kinds.keeping import bounded, kept_text
 from ganger.live.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.live.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
-from ganger.live.reporters.kubelet import PULLED, PULLING
+from ganger.live.reporters.kubelet import PULLED, PULLING, STARTED
 
 MOST_OF_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""
@@ -62,6 +62,11 @@ def is_kept(event: KeptEvent) -> bool:
         ("networking.k8s.io", "discovery.k8s.io")
     )
     return not makes_no_pods and not any(word in about.kind for word in _OF_SECRETS)
+
+
+def may_be_kept(event: KeptEvent) -> bool:
+    """Return whether `event` is kept at least if its object has a warning, or is a Pod that waits."""
+    return is_kept(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
 
 
 def _about(event: KeptEvent) -> Reference:

@@ -55,7 +55,7 @@ class Picked(NamedTuple):
     body: bytes
 
 
-_decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
+decode_exactly: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 _decode_top: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_heading: Final = msgspec.json.Decoder(_WithMetadata).decode
 _KINDS: Final[dict[int, ReadKind]] = {}
@@ -144,7 +144,7 @@ def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), de
 
 @lru_cache(maxsize=512)
 def _picked_field(identity: int, name: str, text: bytes, left_out: str) -> msgspec.Raw | None:
-    declared, value = _KINDS[identity], _decode(text)
+    declared, value = _KINDS[identity], decode_exactly(text)
     if name == "status" and declared.narrow_status is not None and isinstance(value, dict):
         value = declared.narrow_status(value)
     kept = declared.kept[name if name in declared.kept else "*"]

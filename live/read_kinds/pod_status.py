@@ -29,6 +29,10 @@ _STATUS: Final = fields(
 POD_STATUS: Final = ReadKind(Kind(name="PodStatus", versions=("v1",), plural="pods"), fields(status=_STATUS))
 """No API serves this kind. An object has the key and the uid of its Pod."""
 
+_WITH_HOOK: Final = fields(lifecycle=fields(postStart={}))
+TROUBLE_FIELDS: Final = fields(spec=fields(containers=_WITH_HOOK, initContainers=_WITH_HOOK), status=_STATUS)
+"""The fields that `trouble_in` reads besides those of a KeptPod."""
+
 _UNDER_WAY: Final = ("", "ContainerCreating", "PodInitializing")
 
 
@@ -77,7 +81,7 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
     if phase == "Running":
         status.pop("conditions", None)  # each change of its readiness would be an event
     kept: dict[str, Any] = only(status, _STATUS)
-    _drop_output(kept)
+    drop_output(kept)
     return kept
 
 
@@ -90,14 +94,14 @@ def _mark_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None:
             each[HOOK] = True
 
 
-def _drop_output(part: Any, field: str = "") -> None:
-    """A termination message is the program's output, unless the runtime could not start the program."""
+def drop_output(part: Any, field: str = "") -> None:
+    """Remove termination messages: they are a program's output, unless the runtime could not start it."""
     if isinstance(part, list):
         for each in part:
-            _drop_output(each, field)
+            drop_output(each, field)
     elif isinstance(part, dict) and field != "terminated":
         for name, each in part.items():
-            _drop_output(each, name)
+            drop_output(each, name)
     elif isinstance(part, dict) and part.get("reason") != START_ERROR:
         part.pop("message", None)
 

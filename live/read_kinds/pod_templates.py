@@ -1,12 +1,17 @@
 """The fields of a Pod template that a log keeps: those of a Pod, and what decides whether it is created."""
 
 from functools import cache
-from typing import Any, Final, get_args
-
-import msgspec
+from typing import Final
 
 from ganger.live.observing.kept_objects import COUNTED_ANNOTATIONS, KeptContainer, KeptPodSpec, KeptVolume
-from ganger.live.read_kinds.declaration import SLICE_LAYERS, TOPOLOGY_ANNOTATIONS, Fields, Value, fields
+from ganger.live.read_kinds.declaration import (
+    SLICE_LAYERS,
+    TOPOLOGY_ANNOTATIONS,
+    Fields,
+    Value,
+    fields,
+    fields_of,
+)
 
 _PROFILE: Final = fields("type", "localhostProfile")
 
@@ -37,25 +42,15 @@ def template_fields(annotations: tuple[str, ...]) -> Fields:
 
     They are picked, not checked, so that the log has a template which is invalid, too.
     """
-    container = {**_fields_of(KeptContainer), "securityContext": SECURITY_CONTEXT}
+    container = {**fields_of(KeptContainer), "securityContext": SECURITY_CONTEXT}
     spec = {
-        **_fields_of(KeptPodSpec),
+        **fields_of(KeptPodSpec),
         **FOR_CREATION,
         "containers": container,
         "initContainers": container,
-        "volumes": {**_fields_of(KeptVolume), "csi": fields(names="driver"), "*": {}},
+        "volumes": {**fields_of(KeptVolume), "csi": fields(names="driver"), "*": {}},
     }
     named = dict.fromkeys(
         (*COUNTED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), Value.NAME
     )
     return fields(metadata=fields(labels=Value.LABELS, annotations=named), spec=spec)
-
-
-def _fields_of(struct: type[msgspec.Struct]) -> Fields:
-    return {field.encode_name: _inner(field.type) or Value.PLAIN for field in msgspec.structs.fields(struct)}
-
-
-def _inner(annotation: Any) -> Fields | None:
-    if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
-        return _fields_of(annotation)
-    return next(filter(None, map(_inner, get_args(annotation))), None)

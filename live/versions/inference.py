@@ -37,7 +37,7 @@ class _VersionInStatus(msgspec.Struct, rename="camel"):
     node_info: _NodeVersion | None = None
 
 
-class _Versioned(msgspec.Struct, rename="camel"):
+class VersionedObject(msgspec.Struct, rename="camel"):
     api_version: str = ""
     status: _VersionInStatus | None = None
 
@@ -70,7 +70,7 @@ class VersionInference:
 
     def _note(self, seen: Observation) -> None:
         try:
-            found: _Versioned = read_as(seen.object, _Versioned)
+            found: VersionedObject = read_as(seen.object, VersionedObject)
         except UNREADABLE:  # it shows no version; the observer reports it if scheduling needs it
             return
         if found.status is not None and found.status.node_info is not None:

@@ -46,7 +46,7 @@ def command(
     """Save all that an answer needs in a file.
 
     It is for `-f`: a List in JSON, with the cluster's version, the time, and the kinds that were listed or
-    refused. It has no Secret, no ConfigMap, no value of `env` and no command line.
+    refused. It has only the fields that ganger reads: no Secret, ConfigMap, `env` or command line.
     """
     from ganger.cli.counts import counted
     from ganger.cli.whole_files import whole_or_not_at_all
@@ -68,11 +68,11 @@ def command(
     ) as source:
         if output is None or str(output) == "-":
             with TemporaryFile() as whole:
-                write_dump(source, whole)
+                saved, lacks = write_dump(source, whole)
                 whole.seek(0)
                 shutil.copyfileobj(whole, sys.stdout.buffer)
         else:
             with whole_or_not_at_all(output, private=True) as part, open_archive(part, "w") as file:
-                write_dump(source, file)
-    for sentence in (f"saved {counted(tally.read) or 'no objects'}", *tally.notes, *summed_up(source.lacks)):
+                saved, lacks = write_dump(source, file)
+    for sentence in (f"saved {counted(saved) or 'no objects'}", *tally.notes, *summed_up(lacks)):
         note(sentence)

@@ -1,0 +1,114 @@
+"""The part of an object that an observer reads. A dump has this part and no more.
+
+The lists of fields are those by which the observer reads, so a field that a log gains is in dumps, too. A log
+keeps what is computed from some fields, such as the counted requests of a resized Pod. A dump keeps those
+fields, since it is observed later.
+"""
+
+from functools import cache, reduce
+from typing import Any, Final
+
+from ganger.domain.kube.kinds import NODE, POD, Kind
+from ganger.domain.state.stored_manifests import INFER_GANG
+from ganger.live.foreign.leaders import LEADER_ANNOTATIONS
+from ganger.live.foreign.registry import adapter_for, said_in
+from ganger.live.jobs.readers.batch import BatchJobReader
+from ganger.live.observing.kept_fields import CLAIM_FIELDS
+from ganger.live.observing.kept_objects import (
+    COUNTED_ANNOTATIONS,
+    KeptCondition,
+    KeptEvent,
+    KeptMetadata,
+    KeptNode,
+    KeptPod,
+)
+from ganger.live.observing.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, read_as
+from ganger.live.observing.observer import Observation
+from ganger.live.observing.resized_pods import SizedPod
+from ganger.live.read_kinds.declaration import ADMISSION_GATES, Fields, ReadKind, Value, fields, fields_of
+from ganger.live.read_kinds.event_slots import may_be_kept
+from ganger.live.read_kinds.keeping import as_json, decode_exactly, only
+from ganger.live.read_kinds.pod_status import TROUBLE_FIELDS, drop_output
+from ganger.live.read_kinds.pod_templates import template_fields
+from ganger.live.reading.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.live.reading.other_kinds import other_kind
+from ganger.live.versions.inference import VersionedObject
+
+_OF_JOB: Final = fields(
+    spec=fields(template=fields(metadata=fields(annotations=dict.fromkeys(LEADER_ANNOTATIONS, Value.NAME)))),
+    status=fields("completionTime"),
+)
+"""Read of a Job, but not logged: whether its Pods wait for a leader, and for `plan` when it ended."""
+
+
+def read_part(seen: Observation) -> dict[str, Any] | None:
+    """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
+
+    Raises one of UNREADABLE, as an observer of the same object does.
+    """
+    name, text = (seen.api_group, seen.kind), as_json(seen.object)
+    body, kept, declared = decode_exactly(text), _fields_read(*name), _declaration(*name)
+    if name in EVENTS and said_in(event := read_as(text, KeptEvent)) is None:
+        if not may_be_kept(event):
+            return None
+        kept = {**kept, "message": Value.TEXT, "note": Value.TEXT}
+    if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):
+        body["status"] = declared.narrow_status(body["status"])
+    part = only(body, kept, () if declared is None else declared.annotations)
+    if declared is not None and declared.derive is not None:
+        part = declared.derive(body["metadata"]["name"], text) | part
+    if OWN.get(name) is POD:
+        drop_output(part.get("status"))
+    return {"apiVersion": f"{seen.api_group}/{seen.version}".lstrip("/"), "kind": seen.kind, **part}
+
+
+def _declaration(api_group: str, kind: str) -> ReadKind | None:
+    return DECLARED.get((api_group, kind)) or other_kind(api_group, kind)
+
+
+@cache
+def _fields_read(api_group: str, kind: str) -> Fields:
+    """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
+    name, declared, adapter = (api_group, kind), _declaration(api_group, kind), adapter_for(api_group, kind)
+    own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
+    lists = [
+        *(_lists_of_own_kind(OWN[name]) if name in OWN else ()),
+        fields_of(KeptEvent) if name in EVENTS else {},
+        {} if declared is None else declared.kept,
+        {} if adapter is None else fields_of(adapter.form),
+        _OF_JOB if declared is BatchJobReader.declared else {},
+    ]
+    annotations = dict.fromkeys((*COUNTED_ANNOTATIONS, *own_annotations), Value.PLAIN)
+    metadata = {**fields_of(KeptMetadata), **fields("resourceVersion", annotations=annotations)}
+    in_templates = () if declared is None else declared.annotations
+    body = reduce(lambda first, second: _union(first, second, in_templates), lists)
+    return {**body, **fields("apiVersion kind", metadata=metadata)}
+
+
+def _lists_of_own_kind(kind: Kind) -> list[Fields]:
+    if kind is POD:
+        return [fields_of(KeptPod), fields_of(SizedPod), TROUBLE_FIELDS]
+    if kind is NODE:
+        return [fields_of(KeptNode), fields_of(VersionedObject)]
+    whole = dict.fromkeys(WHOLE_FIELDS, Value.PLAIN)
+    if kind in GROUP_KINDS:
+        return [{**whole, "status": fields("resourceClaimStatuses", conditions=fields_of(KeptCondition))}]
+    return [CLAIM_FIELDS.get(kind, whole)]
+
+
+def _union(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:
+    """Return the fields that either list keeps. Pod templates keep `annotations`."""
+    union: dict[str, Fields | Value] = {}
+    for name in {**first, **second}:
+        found = (each.get(name, each.get("*")) for each in (first, second))
+        both = [
+            template_fields(annotations) if each is Value.POD_TEMPLATE else each
+            for each in found
+            if each is not None
+        ]
+        one, other = both[0], both[-1]
+        if isinstance(one, Value) or isinstance(other, Value):
+            union[name] = one if one is other else Value.PLAIN
+        else:
+            union[name] = _union(one, other, annotations)
+    return union
