@@ -1,9 +1,11 @@
 """Following the event log as it grows, for any number of clients."""
 
 import asyncio
+import heapq
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from itertools import groupby, islice
 from typing import Final
 
 from starlette.concurrency import run_in_threadpool
@@ -20,6 +22,9 @@ MEDIA_TYPE: Final = "text/event-stream"
 PAGE: Final = 500
 """Events that are read in one query."""
 
+SEARCHED_AT_ONCE: Final = 20_000
+"""Positions in which one query looks for a type. Most types have no index."""
+
 HEARTBEAT_S: Final = 15.0
 """Seconds without new events after which a client gets a comment, which keeps the connection open."""
 
@@ -27,7 +32,7 @@ RETRY_S: Final = 1.0
 """Seconds until the next try if the log cannot be read."""
 
 NARROWED_PAUSE_S: Final = 0.1
-"""Seconds until a follower of some subjects looks again. Without it, each commit would cost a query."""
+"""Seconds until a follower with a filter looks again. Without it, each commit would cost a query."""
 
 PASSING: Final = (StoreLocked, StoreUnavailable)
 """Errors after which followers try again."""
@@ -99,17 +104,17 @@ async def opened(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
 
 
 async def follow(
-    events: EventLog, tail: Tail, after: int, subjects: Sequence[str] = ()
+    events: EventLog, tail: Tail, after: int, subjects: Sequence[str] = (), types: Sequence[str] = ()
 ) -> AsyncIterator[bytes]:
     """The events after `after` as server-sent events, then each new one as it is appended.
 
-    With `subjects`, only the events about one of them. The id of each is its position, so that a client can
+    `subjects` and `types` are as for `some_of`. The id of each is its position, so that a client can
     resume after a lost connection. It has no name, since `onmessage` of a browser gets no named events.
     """
     heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
         try:
-            page, after = await run_in_threadpool(_next_page, events, after, subjects)
+            page, after = await run_in_threadpool(_next_page, events, after, subjects, types)
         except PASSING:
             await asyncio.sleep(RETRY_S)
             continue
@@ -119,29 +124,50 @@ async def follow(
             yield b"".join(map(_frame, page)) or _HEARTBEAT
             heartbeat_at = time.monotonic() + HEARTBEAT_S
             continue
-        if subjects:
+        if subjects or types:
             await asyncio.sleep(NARROWED_PAUSE_S)
         await tail.wait(after, heartbeat_at - time.monotonic())
 
 
-def _next_page(events: EventLog, after: int, subjects: Sequence[str]) -> tuple[list[StoredEvent], int]:
+def _next_page(
+    events: EventLog, after: int, subjects: Sequence[str], types: Sequence[str]
+) -> tuple[list[StoredEvent], int]:
     """The next events for a follower, and the position up to which there are no others."""
-    searched = events.head().position if subjects else after
-    page = some_of(events, after, PAGE, subjects)
+    searched = events.head().position if subjects or types else after
+    page = some_of(events, after, PAGE, subjects, types)
     return page, page[-1].position if page else searched
 
 
-def some_of(events: EventLog, after: int, count: int, subjects: Sequence[str] = ()) -> list[StoredEvent]:
+def some_of(
+    events: EventLog, after: int, count: int, subjects: Sequence[str], types: Sequence[str]
+) -> list[StoredEvent]:
     """At most `count` events after `after`; 0 is the beginning, also of a log that begins later.
 
-    With `subjects`, only the events about one of them.
+    With `subjects`, only the events about one of them; with `types`, only the events of one of these.
     """
     first = first_kept(events, after)
-    if not subjects:
+    if not subjects and not types:
         return list(events.read(first, first + count))
     head = events.head().position  # one end for all, or a commit between two queries would leave a gap
-    about = {each for one in subjects for each in events.history(one, after=first, until=head, limit=count)}
-    return sorted(about)[:count]
+    if not subjects:
+        return list(islice(_of_types(events, first, head, count, types), count))
+    limit = None if types else count
+    about = heapq.merge(*(events.history(each, after=first, until=head, limit=limit) for each in subjects))
+    return list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
+
+
+def _of_types(
+    events: EventLog, after: int, head: int, count: int, types: Sequence[str]
+) -> Iterator[StoredEvent]:
+    """Yield the first `count` events of `types`, and maybe more.
+
+    All types are searched range by range, or a rare type would cost the whole log for each page.
+    """
+    for first in range(after, head, SEARCHED_AT_ONCE):
+        until = min(first + SEARCHED_AT_ONCE, head)
+        yield from heapq.merge(
+            *(events.of_type(each, after=first, until=until, limit=count) for each in set(types))
+        )
 
 
 def first_kept(events: EventLog, after: int) -> int:

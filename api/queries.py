@@ -1,6 +1,6 @@
 """Query parameters that several routes take."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Annotated
 
@@ -9,11 +9,14 @@ from fastapi import Path, Query, Request
 from ganger.api.auth.access import access_of
 from ganger.api.errors import bad_value
 from ganger.domain.errors import Expired
+from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.state import State
 from ganger.queries.times.moments import FORMS, Moment, moment_of, time_of
 from ganger.worker.cluster import Cluster
 
 AT = f"as of {FORMS}; now if left out"
+
+TYPES = "only events of this type, such as `GroupAttempted`; repeatable"
 
 MOST_INT64 = 2**63 - 1
 """The largest number in Kubernetes' API."""
@@ -51,6 +54,13 @@ def under_either_name(
 def edge(cluster: Cluster, field: str, text: str | None, *, may_precede: bool = False) -> Moment | None:
     """As `moment`, for an end of a period, which can be left out."""
     return None if text is None else moment(cluster, text, field, may_precede=may_precede)
+
+
+def check_event_types(types: Iterable[str]) -> None:
+    """Raise BadRequest if a value of the parameter `type` is no type of event."""
+    for each in types:
+        if each not in PAYLOADS:
+            raise bad_value("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
 
 
 def check_reached(cluster: Cluster, position: int, field: str) -> None:

@@ -11,15 +11,13 @@ from pydantic import BaseModel, Field
 
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
-from ganger.api.errors import bad_value
-from ganger.api.queries import check_reached, state_in, time, under_either_name
+from ganger.api.queries import TYPES, check_event_types, check_reached, state_in, time, under_either_name
 from ganger.api.replies import bytes_reply, items_body, json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import known_kind
-from ganger.domain.log.events import PAYLOADS
 from ganger.queries.lookup.named_jobs import JobFinder
 from ganger.queries.past.log_pages import LogPage
 from ganger.queries.story.excerpt import Edge, Excerpt
@@ -49,7 +47,7 @@ class HistoryQuery(BaseModel):
     since: str | None = Field(None, description=f"from this time on: {FORMS}")
     until: str | None = Field(None, description=f"up to and including this time: {FORMS}")
     at: str | None = Field(None, description="the same as `until`")
-    type: list[str] = Field([], description="only events of this type, such as `GroupAttempted`; repeatable")
+    type: list[str] = Field([], description=TYPES)
     order: Literal["oldest", "newest"] = Field("oldest", description="which come first")
     view: Literal["story"] | None = Field(
         None, description="`story`: few items, with findings for rejections"
@@ -135,9 +133,7 @@ def _history(
 def _excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
     """Raises BadRequest, Expired for the future, and NotFound if the log never had the object."""
     check_reached(cluster, query.after, "after")
-    for each in query.type:
-        if each not in PAYLOADS:
-            raise bad_value("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
+    check_event_types(query.type)
     field, end = under_either_name("until", query.until, "at", query.at)
     since = Edge.of(query.since, time(cluster, "since", query.since))
     return Excerpt(cluster, ref, since, Edge.of(end, time(cluster, field, end))).existing()

@@ -10,7 +10,7 @@ from starlette.concurrency import run_in_threadpool
 from ganger.api.clusters import Existing
 from ganger.api.kubernetes.reading import position_of
 from ganger.api.log_stream import MEDIA_TYPE, first_kept, follow, opened, some_of
-from ganger.api.queries import After, Limit, Position, check_reached
+from ganger.api.queries import TYPES, After, Limit, Position, check_event_types, check_reached
 from ganger.api.replies import JSON, bytes_reply, item, items_body, json_reply
 from ganger.api.schemas import Entry, Head, answers
 from ganger.api.subjects import subject_of
@@ -32,6 +32,7 @@ Subjects = Annotated[
     tuple[str, ...],
     Query(max_length=16, description="only events about one of these objects, such as `pg/default/trainer`"),
 ]
+Types = Annotated[tuple[str, ...], Query(alias="type", description=TYPES)]
 LastEventId = Annotated[
     str | None, Header(alias="last-event-id", description="the id of the last event a follower has seen")
 ]
@@ -47,6 +48,7 @@ async def log(
     served: Existing,
     *,
     subject: Subjects = (),
+    types: Types = (),
     after: After = 0,
     limit: Limit = 100,
     accept: Accept = JSON,
@@ -56,6 +58,7 @@ async def log(
 
     They have no names, so `onmessage` of an `EventSource` gets them all.
     """
+    check_event_types(types)
     events = served.cluster.log
     subjects = [await run_in_threadpool(subject_of, request, each, "subject") for each in subject]
     if MEDIA_TYPE in accept:
@@ -64,10 +67,10 @@ async def log(
         await run_in_threadpool(check_reached, served.cluster, start, field)
         await run_in_threadpool(first_kept, events, start)
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-        frames = opened(follow(events, served.tail, start, subjects))
+        frames = opened(follow(events, served.tail, start, subjects, types))
         return StreamingResponse(frames, media_type=MEDIA_TYPE, headers=headers)
     await run_in_threadpool(check_reached, served.cluster, after, "after")
-    found = await run_in_threadpool(some_of, events, after, limit + 1, subjects)
+    found = await run_in_threadpool(some_of, events, after, limit + 1, subjects, types)
     page = found[:limit]
     if LINES in accept:
         return Response(b"".join(item(event) + b"\n" for event in page), media_type=LINES)

@@ -1,6 +1,7 @@
 import asyncio
 from collections.abc import AsyncIterator
 from io import BytesIO
+from urllib.parse import urlencode
 
 import psycopg
 import pytest
@@ -75,6 +76,52 @@ def test_a_page_of_the_log_is_narrowed_to_subjects(api: Api) -> None:
     page = api.get(f"{BOOK}/log?subject=node/d&subject=no/b&limit=1")
     assert ([each["event"]["position"] for each in page["items"]], page["next"]) == ([2], 2)
     assert api.refused("GET", f"{BOOK}/log?subject=node")[2].startswith('subject: Invalid value: "node"')
+
+
+@pytest.mark.parametrize("subjects", [(), ("Pod/default/a", "PodGroup/default/g", "Node/y")])
+@pytest.mark.parametrize("types", [("PodAdded",), ("NodeAdded", "PodAdded", "NodeAdded"), ("PodEvicted",)])
+def test_the_pages_of_some_types_have_each_of_their_events_once(
+    api_on_both: Api, monkeypatch: pytest.MonkeyPatch, subjects: tuple[str, ...], types: tuple[str, ...]
+) -> None:
+    monkeypatch.setattr("ganger.api.log_stream.SEARCHED_AT_ONCE", 3)
+    members = [pod(name, group="g") for name in "abc"]
+    for each in (node("x"), group("g", min_count=9), *members, pod("d"), node("y"), group("h"), pod("e")):
+        api_on_both.served.cluster.apply([each])
+    wanted = [
+        each
+        for each in api_on_both.get(f"{BOOK}/log")["items"]
+        if each["event"]["type"] in types and (not subjects or set(subjects) & set(each["event"]["subjects"]))
+    ]
+    query = urlencode({"type": types, "subject": subjects}, doseq=True)
+    for limit in (1, 2, 100):
+        pages = [api_on_both.get(f"{BOOK}/log?{query}&limit={limit}")]
+        while pages[-1]["next"] is not None:
+            pages.append(api_on_both.get(f"{BOOK}/log?{query}&limit={limit}&after={pages[-1]['next']}"))
+        full = [wanted[first : first + limit] for first in range(0, len(wanted), limit)]
+        assert [page["items"] for page in pages] == (full or [[]])
+
+
+def test_a_follower_of_a_type_gets_only_its_events(api: Api) -> None:
+    cluster = api.served.cluster
+    api.post(NODES, node("a"))
+
+    async def run() -> None:
+        frames = follow(cluster.log, api.served.tail, 0, types=["NodeAdded"])
+        assert await _ids(frames, 1) == [1]
+        coming = asyncio.ensure_future(_ids(frames, 1))
+        for later in (pod("other"), node("b")):
+            await asyncio.to_thread(cluster.apply, [later])
+        assert await coming == [3]
+
+    asyncio.run(run())
+
+
+def test_an_unknown_type_is_refused_with_the_known_ones(api: Api) -> None:
+    api.post(NODES, node("a"))
+    code, _, message = api.refused("GET", f"{BOOK}/log?type=NodeAdded&type=PodBund")
+    assert code == 400
+    assert message.startswith('type: Invalid value: "PodBund": must be one of ')
+    assert "PodBound" in message
 
 
 def test_a_quiet_log_shows_that_it_is_alive(sqlite_store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
