@@ -1,5 +1,6 @@
 """The page `/docs`: all routes, from the OpenAPI document, without scripts or external files."""
 
+import json
 from collections import defaultdict
 from collections.abc import Mapping
 from html import escape
@@ -46,10 +47,12 @@ def _operation(method: str, path: str, operation: Mapping[str, Any]) -> str:
         f"<tr><td>{code}</td><td>{escape(answer['description'])}</td></tr>"
         for code, answer in operation["responses"].items()
     )
+    example = operation.get("requestBody", {}).get("content", {}).get("application/json", {}).get("example")
+    body = f"<p>Example of a body</p><pre>{escape(json.dumps(example, indent=2))}</pre>" if example else ""
     return (
         f'<details><summary><span class="method">{method.upper()}</span><code>{escape(path)}</code>'
         f" {escape(operation['summary'])}</summary><div><p>{escape(operation.get('description', ''))}</p>"
-        f"<table>{parameters}</table><p>Answers</p><table>{answers}</table></div></details>"
+        f"<table>{parameters}</table>{body}<p>Answers</p><table>{answers}</table></div></details>"
     )
 
 

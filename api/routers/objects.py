@@ -12,6 +12,7 @@ from ganger.api.bodies import MEDIA_TYPES, read_manifest, read_object
 from ganger.api.clusters import Existing, PerhapsNew, Served
 from ganger.api.concurrency_limits import MANY, PastRoute, asks_for_past, slots_of
 from ganger.api.kubernetes import writing
+from ganger.api.kubernetes.body_examples import EXAMPLES
 from ganger.api.kubernetes.deleting import read_options
 from ganger.api.kubernetes.list_options import check_list
 from ganger.api.kubernetes.listing import list_objects
@@ -153,7 +154,7 @@ def _add_writing(router: APIRouter, resource: Resource) -> None:
         status_code=201,
         summary=f"Create a {kind.name}",
         responses=answers(Object, *_WRITE, code=201),
-        openapi_extra=_extra(resource, body=MEDIA_TYPES),
+        openapi_extra=_extra(resource, body=MEDIA_TYPES, example=EXAMPLES.get(kind)),
     )
     async def create(request: Request, served: PerhapsNew, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
@@ -234,15 +235,19 @@ def _namespace(request: Request) -> str | None:
     return namespace
 
 
-def _extra(resource: Resource, *, body: tuple[str, ...] = ()) -> dict[str, Any]:
+def _extra(
+    resource: Resource, *, body: tuple[str, ...] = (), example: dict[str, Any] | None = None
+) -> dict[str, Any]:
     """Additions to the OpenAPI document: the namespace in the path, and the body."""
     extra: dict[str, Any] = {}
     if resource.kind.namespaced:
         namespace = {"name": "namespace", "in": "path", "required": True, "schema": {"type": "string"}}
         extra["parameters"] = [namespace]
     if body:
+        shown = {} if example is None else {"example": resource.shown(example)}
         content = {
-            media_type: {"schema": _SCHEMAS.get(media_type, {"type": "object"})} for media_type in body
+            media_type: {"schema": _SCHEMAS.get(media_type, {"type": "object"}), **shown}
+            for media_type in body
         }
         extra["requestBody"] = {"content": content}
     return extra
