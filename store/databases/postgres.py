@@ -1,6 +1,7 @@
 """PostgreSQL: many machines, row locks, COPY for bulk and one round trip for a few events."""
 
 from collections.abc import Sequence
+from contextlib import closing
 from typing import Any, Final
 
 import psycopg
@@ -12,7 +13,7 @@ from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
 from ganger.store.change_feed import readable
 from ganger.store.databases.backend import DiskUse
-from ganger.store.databases.listen import CHANNEL, Listener, notice
+from ganger.store.databases.listen import APPLICATION_NAME, CHANNEL, SESSION_MARK, Listener, notice
 from ganger.store.retention.stored_lines import packed
 from ganger.store.rows import Rows, StreamRow
 from ganger.store.tables import metadata
@@ -30,7 +31,7 @@ PATIENCE_S: Final = 10
 """How long a thread waits for a connection of a pool."""
 
 CONNECTING: Final = {
-    "fallback_application_name": "ganger",
+    "fallback_application_name": APPLICATION_NAME,
     "connect_timeout": "5",
     "keepalives_idle": "5",
     "keepalives_interval": "5",
@@ -146,6 +147,7 @@ class PostgreSQL:
             pool_timeout=PATIENCE_S,
         )
         for engine in (self.engine, self._single):
+            event.listen(engine, "connect", _check_encoding, insert=True)  # before SQLAlchemy's queries
             event.listen(engine, "connect", self._connected)
             event.listen(engine, "checkout", _check_alive)
         event.listen(self.engine, "begin", self._begun)
@@ -225,7 +227,7 @@ class PostgreSQL:
         """Set up a new connection.
 
         A pooler such as PgBouncer shares sessions among its clients, so nothing may stay in one: no prepared
-        statement and no setting. It shows itself by a process id that is not the session's.
+        statement, setting or lock. It shows itself by a process id that is not the session's.
         """
         autocommit, connection.autocommit = connection.autocommit, True
         pooled = connection.execute("SELECT pg_backend_pid()").fetchone() != (connection.info.backend_pid,)
@@ -233,6 +235,7 @@ class PostgreSQL:
             connection.prepare_threshold = None
         else:
             connection.execute(_SET, self._set_parameters(local=False))
+            connection.execute(f"SELECT pg_try_advisory_lock_shared({SESSION_MARK})")
         connection.autocommit = autocommit
         if record is not None:
             record.info[_BEHIND_POOLER] = pooled
@@ -241,9 +244,24 @@ class PostgreSQL:
     def _begun(self, connection: Connection) -> None:
         if connection.info[_BEHIND_POOLER]:
             connection.exec_driver_sql(_SET, self._set_parameters(local=True))
+            connection.exec_driver_sql(f"SELECT pg_try_advisory_xact_lock_shared({SESSION_MARK})")
 
     def _set_parameters(self, *, local: bool) -> tuple[bool, list[str], list[str]]:
         return local, list(self._settings), list(self._settings.values())
+
+
+def _check_encoding(connection: psycopg.Connection, _record: object) -> None:
+    """Raise StoreError for SQL_ASCII, with which psycopg returns bytes instead of text."""
+    status, database = connection.info.parameter_status, connection.info.dbname
+    if status("client_encoding") != "SQL_ASCII":
+        return
+    with closing(connection):
+        if status("server_encoding") != "SQL_ASCII":
+            raise errors.StoreError("PostgreSQL's client_encoding is SQL_ASCII: set it to UTF8 in the URL")
+        raise errors.StoreError(
+            f"the database {database!r} has the encoding SQL_ASCII, but ganger needs UTF8:"
+            " create another database with `createdb --encoding UTF8 --template template0 NAME`"
+        )
 
 
 def _check_alive(connection: psycopg.Connection, _record: object, _proxy: object) -> None:

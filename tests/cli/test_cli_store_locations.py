@@ -1,12 +1,7 @@
 """A store is named as libpq names a database, and its password is never shown."""
 
-import shutil
 import socket
-import subprocess
-import time
 from contextlib import closing
-from pathlib import Path
-from tempfile import TemporaryDirectory
 
 import psycopg
 import pytest
@@ -18,6 +13,7 @@ from ganger.store.location import parse_location
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from support.stores.drafts import draft, drafts
+from support.stores.postgres import pgbouncer
 
 SECRET = "hunter2"
 
@@ -114,29 +110,9 @@ def test_a_running_server_is_named_without_the_password(postgres_url, ganger):
 
 @pytest.fixture
 def pooled(postgres_url):
-    """The store behind PgBouncer in transaction mode, where all clients share one session."""
-    program = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
-    if program is None:
-        pytest.skip("PgBouncer, the pooler for PostgreSQL, is not installed")
-    server = conninfo_to_dict(postgres_url.replace("+psycopg", ""))
-    with TemporaryDirectory() as name:
-        folder = Path(name)
-        folder.chmod(0o777)
-        (folder / "ini").write_text(
-            f"[databases]\na = host={server['host']} dbname={server['dbname']} user={server['user']}\n"
-            f"[pgbouncer]\nunix_socket_dir = {folder}\nauth_type = any\npool_mode = transaction\n"
-            "default_pool_size = 1\n"
-        )
-        owner = Path(server["host"]).stat().st_uid  # PgBouncer does not run as root
-        location = f"host={folder} port=6432 dbname=a user=any"
-        with subprocess.Popen([program, "-q", folder / "ini"], user=owner) as process:
-            try:
-                while not (folder / ".s.PGSQL.6432").exists():
-                    assert process.poll() is None
-                    time.sleep(0.01)
-                yield location
-            finally:
-                process.kill()
+    """The store behind PgBouncer, where all clients share one session."""
+    with pgbouncer(postgres_url, sessions=1) as location:
+        yield location
 
 
 def test_nothing_stays_in_a_session_of_a_pooler(pooled):
@@ -156,3 +132,9 @@ def test_nothing_stays_in_a_session_of_a_pooler(pooled):
     with psycopg.connect(pooled) as other:
         assert other.execute(settings).fetchone() == ("0", "0")
         assert other.execute("SELECT name FROM pg_prepared_statements").fetchall() == []
+        assert (
+            other.execute(
+                "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
+            ).fetchall()
+            == []
+        )

@@ -19,6 +19,7 @@ from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
 from ganger.store.verify import verify
 from support.stores.drafts import draft, drafts
+from support.stores.postgres import Postgres
 
 
 def test_a_missing_file_is_made_only_to_be_written(tmp_path: Path) -> None:
@@ -177,6 +178,24 @@ def test_a_server_that_is_not_there() -> None:
 def test_a_database_that_is_not_there(postgres_url: str) -> None:
     with pytest.raises(errors.StoreUnavailable, match="does not exist"):
         open_store(postgres_url.replace("/ganger_", "/nothing_"), create=True)
+
+
+def test_a_database_without_an_encoding_is_refused(postgres: Postgres) -> None:
+    postgres.execute("CREATE DATABASE bytes TEMPLATE template0 ENCODING 'SQL_ASCII' LOCALE 'C'")
+    location = postgres.location("bytes")
+    for attempt in (lambda: open_store(location, create=True), lambda: upgrade_store(location)):
+        with pytest.raises(
+            errors.StoreError, match=r"'bytes' has the encoding SQL_ASCII.*createdb"
+        ) as caught:
+            attempt()
+        assert "\n" not in str(caught.value)
+    assert upgrade_store(f"{location}&client_encoding=UTF8") == (None, REVISION)  # as in earlier releases
+    postgres.execute("DROP DATABASE bytes")
+
+
+def test_a_connection_without_an_encoding_is_refused(postgres_url: str) -> None:
+    with pytest.raises(errors.StoreError, match="client_encoding is SQL_ASCII: set it to UTF8"):
+        open_store(f"{postgres_url}&client_encoding=SQL_ASCII", create=False)
 
 
 def test_a_locked_file_says_so(sqlite_path: Path) -> None:

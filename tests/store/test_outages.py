@@ -2,11 +2,13 @@
 
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing, contextmanager, nullcontext
 from itertools import count
 
 import psycopg
 import pytest
+from psycopg.conninfo import make_conninfo
+from psycopg.errors import LockNotAvailable
 from sqlalchemy import Connection, make_url
 
 from ganger.store import errors
@@ -17,7 +19,7 @@ from ganger.store.verify import verify
 from support.stores.cutting import Cuttable
 from support.stores.drafts import draft, drafts
 from support.stores.growing import Heard
-from support.stores.postgres import Postgres
+from support.stores.postgres import Postgres, pgbouncer
 
 MANY = 300
 """Events that are copied, not sent with the statement."""
@@ -76,22 +78,107 @@ def test_a_paused_writer_is_passed_by_and_goes_on_with_what_came_meanwhile(
     assert verify(other, deep=True).position == 3
 
 
+@pytest.fixture
+def quick_checks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("ganger.store.databases.listen.CHECK_S", 0.02)
+    monkeypatch.setattr("ganger.store.databases.listen.STALLED_S", 0.1)
+
+
+@contextmanager
+def paused_copy(connection: psycopg.Connection, into: str = "events (stream_id, position)") -> Iterator[None]:
+    """Lock the table `streams`, and wait in a COPY. Raises an error at the end if the session was ended."""
+    connection.execute("LOCK streams IN EXCLUSIVE MODE")
+    with connection.cursor().copy(f"COPY {into} FROM STDIN"):
+        yield
+
+
+def pass_paused_writer(paused: Store, serving: Store) -> int:
+    """Append to `serving` while `paused` has the lock. Return the pid of the session that was ended."""
+    with Heard(serving, "default"), pytest.raises(errors.ConnectionLost), paused.writing() as connection:  # noqa: PT012
+        (pid,) = connection.exec_driver_sql("SELECT pg_backend_pid()").one()
+        paused.backend.lock_stream(connection, "default")
+        with _driver(connection).cursor().copy("COPY snapshots FROM STDIN"):
+            EventLog(serving, "default").append([draft()], at=1)
+    assert EventLog(serving, "default").head().position == 1
+    return pid
+
+
+@pytest.mark.usefixtures("quick_checks")
+@pytest.mark.parametrize("name", ["ganger", "mine"])
+@pytest.mark.parametrize("is_pooled", [False, True], ids=["direct", "behind a pooler"])
 def test_a_writer_that_is_paused_while_it_copies_is_passed_by(
-    postgres_store: Store, open_with: Callable[..., Store], monkeypatch: pytest.MonkeyPatch
+    postgres_url: str, name: str, is_pooled: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The time-outs of the server do not end this."""
-    monkeypatch.setattr("ganger.store.databases.listen.CHECK_S", 0.05)
-    monkeypatch.setattr("ganger.store.databases.listen.STALLED_S", 0.1)
-    other = EventLog(open_with(lock_timeout="60s"), "default")
+    direct = nullcontext(postgres_url.replace("+psycopg", ""))
+    with (
+        pgbouncer(postgres_url, sessions=5) if is_pooled else direct as location,
+        closing(open_store(make_conninfo(location, application_name=name), create=False)) as paused,
+        closing(open_store(location, create=False)) as serving,
+    ):
+        pid = pass_paused_writer(paused, serving)
+    assert any(line.startswith(f"ended the PostgreSQL session {pid} ") for line in caplog.messages)
 
-    def pause() -> None:
-        with postgres_store.writing() as connection:
-            postgres_store.backend.lock_stream(connection, "default")
-            with _driver(connection).cursor().copy("COPY snapshots FROM STDIN"):
-                assert other.append([draft()], at=1).last == 1
 
-    with Heard(postgres_store, "default"), pytest.raises(errors.ConnectionLost):
-        pause()
+@pytest.mark.usefixtures("quick_checks")
+def test_a_paused_writer_of_an_older_release_is_passed_by(postgres_store: Store, postgres_url: str) -> None:
+    """Its sessions have no mark."""
+    with (
+        closing(psycopg.connect(postgres_url.replace("+psycopg", ""), application_name="ganger")) as older,
+        Heard(postgres_store, "default"),
+        pytest.raises(psycopg.OperationalError),
+        paused_copy(older),
+    ):
+        EventLog(postgres_store, "default").append([draft()], at=1)
+    assert EventLog(postgres_store, "default").head().position == 1
+
+
+@pytest.mark.usefixtures("quick_checks")
+@pytest.mark.parametrize(
+    ("name", "place"),
+    [
+        ("loader", "this store"),
+        ("loader", "another schema"),
+        ("loader", "another database"),
+        ("ganger", "another schema"),
+        ("ganger", "another database"),
+    ],
+)
+def test_a_slow_copy_of_another_program_or_store_finishes(
+    postgres_store: Store,
+    postgres_url: str,
+    postgres: Postgres,
+    postgres_template: str,
+    name: str,
+    place: str,
+) -> None:
+    """It has the same role, and blocks a session for many checks. A copied database has the same oids."""
+    with ExitStack() as opened:
+        if place == "another database":
+            postgres_url = opened.enter_context(postgres.database(postgres_template))
+        copying, waiting = (
+            opened.enter_context(psycopg.connect(postgres_url.replace("+psycopg", ""), application_name=name))
+            for _ in range(2)
+        )
+        if place == "another schema":
+            copying.execute("CREATE SCHEMA other; CREATE TABLE other.streams (LIKE streams)")
+            copying.execute("CREATE TABLE other.events (LIKE events); COMMIT")
+            for connection in (copying, waiting):
+                connection.execute("SET search_path = other")
+        with Heard(postgres_store, "default"), paused_copy(copying), pytest.raises(LockNotAvailable):
+            waiting.execute("SET lock_timeout = 400; DELETE FROM streams")
+        copying.commit()
+
+
+@pytest.mark.usefixtures("quick_checks")
+def test_a_program_that_inherits_the_name_from_a_pooler_is_not_ended(
+    postgres_store: Store, postgres_url: str, admin: psycopg.Connection
+) -> None:
+    with pgbouncer(postgres_url, sessions=1) as location, closing(psycopg.connect(location)) as other:
+        open_store(location, create=False).close()
+        with Heard(postgres_store, "default"), paused_copy(other, "streams"), pytest.raises(LockNotAvailable):
+            admin.execute("SET lock_timeout = 400; DELETE FROM streams")
+        other.commit()
 
 
 def _driver(connection: Connection) -> psycopg.Connection:

@@ -14,6 +14,8 @@ from pathlib import Path
 from typing import Any
 
 import psycopg
+import pytest
+from psycopg.conninfo import conninfo_to_dict
 
 _START_S = 60
 _names = itertools.count(1)
@@ -87,6 +89,33 @@ class Postgres:
     def close(self) -> None:
         """Stop the server and delete its folder."""
         self._server.cleanup()
+
+
+@contextmanager
+def pgbouncer(postgres_url: str, *, sessions: int) -> Iterator[str]:
+    """Start PgBouncer in transaction mode, and yield the location of the store behind it."""
+    program = shutil.which("pgbouncer") or shutil.which("pgbouncer", path="/usr/sbin")
+    if program is None:
+        pytest.skip("PgBouncer, the pooler for PostgreSQL, is not installed")
+    server = conninfo_to_dict(postgres_url.replace("+psycopg", ""))
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        folder.chmod(0o777)
+        (folder / "ini").write_text(
+            f"[databases]\na = host={server['host']} dbname={server['dbname']} user={server['user']}\n"
+            f"[pgbouncer]\nunix_socket_dir = {folder}\nauth_type = any\npool_mode = transaction\n"
+            f"default_pool_size = {sessions}\n"
+        )
+        owner = Path(server["host"]).stat().st_uid  # PgBouncer does not run as root
+        location = f"host={folder} port=6432 dbname=a user=any"
+        with subprocess.Popen([program, "-q", folder / "ini"], user=owner) as process:
+            try:
+                while not (folder / ".s.PGSQL.6432").exists():
+                    assert process.poll() is None
+                    time.sleep(0.01)
+                yield location
+            finally:
+                process.kill()
 
 
 def _roomy_memory() -> str | None:
