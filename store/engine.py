@@ -80,7 +80,7 @@ class Store:
     def writing(self) -> Iterator[Connection]:
         """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError."""
         self._check_writable()
-        with self.explaining(), self.backend.writer.begin() as connection:
+        with self.explaining(), self.backend.writing() as connection:
             yield connection
 
     def reader_of(self, stream: str) -> StreamReader:

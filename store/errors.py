@@ -24,7 +24,7 @@ class SchemaNewer(StoreError):
 
 
 class StoreLocked(StoreError):
-    """Another process locked the store for longer than the timeout. A retry may help."""
+    """Another writer locked the store for longer than the timeout. A retry may help."""
 
 
 class StoreReadOnly(StoreError):

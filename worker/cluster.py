@@ -27,10 +27,10 @@ from ganger.domain.state.state import State
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.chain import Head
 from ganger.store.errors import StoreError, StoreWentBack
+from ganger.store.fair_lock import FairLock
 from ganger.store.log import Alongside, EventLog, before_beginning
 from ganger.store.log import AppendOutcome as AppendOutcome
 from ganger.worker.clocks import Clock, SystemClock
-from ganger.worker.fair_lock import FairLock
 from ganger.worker.object_views import (
     SystemClass,
     Visible,

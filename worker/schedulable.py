@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Protocol
 from ganger.domain.log.events import Event, Payload
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
+from ganger.store.fair_lock import FairLock
 from ganger.worker.clocks import Clock
-from ganger.worker.fair_lock import FairLock
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch

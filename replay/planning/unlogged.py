@@ -9,10 +9,10 @@ from ganger.domain.log.events import Event, Payload
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import random_uid
-from ganger.worker.fair_lock import FairLock
 from ganger.worker.schedulable import Listener
 
 

@@ -1,6 +1,7 @@
 """The interface to both databases: what they do differently."""
 
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from typing import Protocol
 
 import msgspec
@@ -25,19 +26,22 @@ class DiskUse(msgspec.Struct, frozen=True):
 class Backend(Protocol):
     """One database engine. Connections are inside a transaction that the caller began.
 
-    `reader` is `engine` for transactions that see one state of the database, `writer` for those that write.
+    `reader` is `engine` for transactions that see one state of the database.
     `write_unlocked` takes up to `unlocked_limit` events, 0 where it saves nothing. `clock` selects the time
     in microseconds; None if the database runs on this machine's clock.
     """
 
     engine: Engine
     reader: Engine
-    writer: Engine
     unlocked_limit: int
     clock: str | None
 
     def close(self) -> None:
         """Close every connection."""
+        ...
+
+    def writing(self) -> AbstractContextManager[Connection]:
+        """Begin a transaction that writes."""
         ...
 
     def listen(self) -> ChangeConnection:

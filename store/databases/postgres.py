@@ -1,7 +1,7 @@
 """PostgreSQL: many machines, row locks, COPY for bulk and one round trip for a few events."""
 
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import AbstractContextManager, closing
 from typing import Any, Final
 
 import psycopg
@@ -136,7 +136,6 @@ class PostgreSQL:
         self._settings = SESSION if durable else {**SESSION, "synchronous_commit": "off"}
         self.engine = create_engine(url, pool_size=POOLED, max_overflow=0, pool_timeout=PATIENCE_S)
         self.reader: Engine = self.engine.execution_options(isolation_level="REPEATABLE READ")
-        self.writer = self.engine
         # A separate pool in autocommit mode: switching it on and off for each append would cost time.
         self._single = create_engine(
             url,
@@ -155,6 +154,9 @@ class PostgreSQL:
     def close(self) -> None:
         self.engine.dispose()
         self._single.dispose()
+
+    def writing(self) -> AbstractContextManager[Connection]:
+        return self.engine.begin()
 
     def listen(self) -> Listener:
         # Not from a pool: its connections may be broken like the one that this one replaces.

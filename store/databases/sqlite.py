@@ -5,9 +5,9 @@ import os
 import sqlite3
 import time
 from collections.abc import Sequence
+from contextlib import AbstractContextManager
 from itertools import chain
 from pathlib import Path
-from typing import Any
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
 from sqlalchemy.exc import OperationalError
@@ -17,6 +17,7 @@ from ganger.store import errors
 from ganger.store.databases.backend import DiskUse
 from ganger.store.databases.file_identity import FileIdentity
 from ganger.store.databases.poll import FilePoll
+from ganger.store.databases.write_queue import LOCKED, write_queue_of
 from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import packed
 from ganger.store.rows import Rows, StreamRow
@@ -41,10 +42,7 @@ _BEGIN = "ganger_begin"
 _TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_master USING (name) GROUP BY 1"
 
 _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
-    sqlite3.SQLITE_BUSY: (
-        errors.StoreLocked,
-        "is locked by another process: try again, or stop that process",
-    ),
+    sqlite3.SQLITE_BUSY: (errors.StoreLocked, LOCKED),
     sqlite3.SQLITE_LOCKED: (errors.StoreLocked, "is locked by another connection: try again"),
     sqlite3.SQLITE_READONLY: (
         errors.StoreReadOnly,
@@ -79,19 +77,22 @@ class SQLite:
 
     def __init__(self, url: URL, *, durable: bool, read_only: bool = False) -> None:
         path = sqlite_path(url)
+        self._where = url.database or ""
+        self._timeout_s = float(str(url.query.get("timeout", BUSY_TIMEOUT_S)))
+        self._write_queue = write_queue_of(self._where)
         protected = path.resolve() if read_only and path is not None and is_protected(path) else None
         if protected is not None:
             url = _without_writing(url, protected)
         self.engine = create_engine(
             url,
             # sqlite3 does not begin transactions itself: `_begin` does, with the right kind.
-            connect_args={"isolation_level": None, "timeout": BUSY_TIMEOUT_S} | _timeout(url),
+            connect_args={"isolation_level": None, "timeout": self._timeout_s},
             pool_size=8,
             max_overflow=56,
         )
         self.file = None if path is None else FileIdentity(self.engine, path)
         self.reader = self.engine
-        self.writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
+        self._writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
         synchronous = "FULL" if durable else "OFF"
 
         @event.listens_for(self.engine, "connect")
@@ -111,6 +112,9 @@ class SQLite:
 
     def close(self) -> None:
         self.engine.dispose()
+
+    def writing(self) -> AbstractContextManager[Connection]:
+        return self._write_queue.writing(self._writer, self._where, self._timeout_s)
 
     def listen(self) -> FilePoll:
         pooled = self.engine.raw_connection()
@@ -235,11 +239,6 @@ def _begin(connection: Connection) -> None:
     statement = connection.get_execution_options().get(_BEGIN, "BEGIN")
     if statement:
         connection.exec_driver_sql(statement)
-
-
-def _timeout(url: URL) -> dict[str, Any]:
-    timeout = url.query.get("timeout")
-    return {} if timeout is None else {"timeout": float(str(timeout))}
 
 
 def _stream_row(connection: Connection, name: str) -> StreamRow | None:

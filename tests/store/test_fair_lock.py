@@ -2,7 +2,7 @@ import threading
 
 import pytest
 
-from ganger.worker.fair_lock import FairLock
+from ganger.store.fair_lock import FairLock
 
 TIMEOUT_S = 60
 

@@ -2,6 +2,7 @@
 
 import threading
 from collections import deque
+from collections.abc import Callable
 from types import TracebackType
 
 
@@ -23,20 +24,39 @@ class FairLock:
         """Whether a thread has the lock."""
         return self._owner is not None
 
-    def acquire(self) -> None:
-        """Wait for the lock. The thread that has it gets it again at once."""
+    def acquire(self, seconds_left: Callable[[], float] | None = None) -> bool:
+        """Wait for the lock. The thread that has it gets it again at once.
+
+        Returns False, without the lock, once `seconds_left` returns 0 or less.
+        """
         me = threading.get_ident()
         if self._owner == me:
             self._depth += 1
-            return
+            return True
         with self._guard:
             if self._owner is None:
                 self._owner, self._depth = me, 1
-                return
+                return True
             turn = threading.Lock()
             turn.acquire()
             self._queue.append((me, turn))
-        turn.acquire()
+        try:
+            while (left := None if seconds_left is None else seconds_left()) is None or left > 0:
+                if turn.acquire(timeout=left or -1):
+                    return True
+        except BaseException:  # such as Ctrl-C
+            self._leave_queue(me, turn)
+            raise
+        self._leave_queue(me, turn)
+        return False
+
+    def _leave_queue(self, me: int, turn: "threading.Lock") -> None:
+        """Stop waiting, and pass the lock on if it has just come."""
+        with self._guard:
+            if self._owner != me:
+                self._queue.remove((me, turn))
+                return
+        self.release()
 
     def release(self) -> None:
         """Release the lock; as often as it was acquired. Then the next thread gets it."""

@@ -1,0 +1,59 @@
+"""The threads of one process write to an SQLite file in turn, and an error says only what is known."""
+
+import sqlite3
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from ganger.store.engine import Store, open_store
+from ganger.store.errors import StoreLocked
+from ganger.store.log import EventLog
+from support.stores.drafts import draft
+
+
+def impatient(path: Path, timeout_s: float) -> closing[Store]:
+    return closing(open_store(f"sqlite:///{path}?timeout={timeout_s}", create=False, durable=False))
+
+
+def test_short_writes_do_not_starve_each_other(sqlite_path: Path) -> None:
+    """Together they take longer than the timeout. `record` and its server each open the store."""
+
+    def write_slowly(store: Store) -> None:
+        for _ in range(2):
+            with store.writing() as connection:
+                connection.exec_driver_sql("UPDATE streams SET objects = objects + 1")
+                time.sleep(0.02)  # a slow disk
+
+    with impatient(sqlite_path, 0.5) as one, impatient(sqlite_path, 0.5) as other:
+        with one.writing() as connection:
+            before = one.backend.lock_stream(connection, "default").objects
+        with ThreadPoolExecutor(30) as threads:
+            list(threads.map(write_slowly, [one, other] * 15))
+        with one.writing() as connection:
+            assert one.backend.lock_stream(connection, "default").objects == before + 60
+
+
+def test_a_long_write_of_this_process_is_not_blamed_on_another(sqlite_path: Path) -> None:
+    with impatient(sqlite_path, 0.05) as store, ThreadPoolExecutor(1) as thread:
+        log = EventLog(store, "default")
+        with store.writing(), pytest.raises(StoreLocked, match="busy with a long write of this process"):
+            thread.submit(log.append, [draft()], at=1).result()
+        assert log.append([draft()], at=1).last == 1
+        assert thread.submit(log.append, [draft()], at=1).result().last == 2
+
+
+def test_writers_that_wait_for_another_program_all_learn_of_it(sqlite_path: Path) -> None:
+    with (
+        impatient(sqlite_path, 0.05) as store,
+        closing(sqlite3.connect(sqlite_path, isolation_level=None)) as other,
+        ThreadPoolExecutor(8) as threads,
+    ):
+        other.execute("BEGIN IMMEDIATE")
+        for append in [threads.submit(EventLog(store, f"s{n}").append, [draft()], at=1) for n in range(8)]:
+            with pytest.raises(StoreLocked, match="locked by another process or connection: try again"):
+                append.result()
+        other.execute("ROLLBACK")
+        assert EventLog(store, "s0").append([draft()], at=1).last == 1
