@@ -1,5 +1,7 @@
 """Errors of the command line."""
 
+import errno
+
 import click
 
 from ganger.domain.errors import GangerError
@@ -26,4 +28,5 @@ def in_lower_case(error: click.ClickException) -> str:
 
 def about_file(error: OSError) -> str:
     """The message of an error of the system, after the name of its file."""
-    return f"{f'{error.filename}: ' if error.filename else ''}{error.strerror or error}"
+    text = f"the disk is full ({error.strerror})" if error.errno == errno.ENOSPC else error.strerror or error
+    return f"{f'{error.filename}: ' if error.filename else ''}{text}"

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from xml.etree import ElementTree
 
+from ganger.cli.whole_files import whole_or_not_at_all
 from ganger.replay.simulating.scenarios import Report
 
 
@@ -33,4 +34,5 @@ def write_junit(path: Path, reports: Sequence[Report]) -> None:
     suites = ElementTree.Element("testsuites")
     suites.append(suite)
     ElementTree.indent(suites)
-    ElementTree.ElementTree(suites).write(path, encoding="utf-8", xml_declaration=True)
+    with whole_or_not_at_all(path) as part:
+        ElementTree.ElementTree(suites).write(part, encoding="utf-8", xml_declaration=True)

@@ -1,5 +1,6 @@
 """Writing files as a whole or not at all."""
 
+import errno
 import fcntl
 import os
 from collections.abc import Iterator
@@ -7,6 +8,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from ganger.cli.errors import CannotDo
+from ganger.store.disks import NO_SPACE, is_disk_full
 from ganger.store.location import is_database
 
 
@@ -22,7 +24,12 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
     if file.is_dir():
         raise CannotDo(f"{file} is a folder: give the name of a file")
     if file.exists() and not file.is_file():
-        yield file
+        try:
+            yield file
+        except OSError as error:
+            if error.errno == errno.ENOSPC and error.filename is None:
+                error.filename = str(file)
+            raise
         return
     if is_database(file):  # a wrong argument must not destroy a store
         raise CannotDo(f"{file} is a database: give another file name")
@@ -37,7 +44,10 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
             yield part
             os.fsync(descriptor)
             part.replace(target)
-        except BaseException:
+        except BaseException as error:
+            # An error of `write` names no file, and may be that of a temporary file on another disk.
+            if isinstance(error, OSError) and error.errno in NO_SPACE and is_disk_full(part):
+                error.filename = error.filename or str(file)
             part.unlink(missing_ok=True)
             raise
         finally:

@@ -20,6 +20,7 @@ from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
 from ganger.store.databases.older_schema import read_as_upgraded
 from ganger.store.databases.sqlite import SQLite, is_protected, prepare_file
+from ganger.store.disks import is_disk_full
 from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
 from ganger.store.rows import Rows
@@ -173,13 +174,14 @@ def schema_versions(location: str) -> SchemaVersions:
 
 
 def takes_caches(location: str) -> bool:
-    """Whether a reader may open the store for writing: that neither upgrades it nor changes a read-only file.
+    """Whether a reader may open the store for writing: it is current, not read-only, and on no full disk.
 
     Raises StoreError.
     """
     with closing(Store(location, create=False, read_only=True)) as store:
         path = sqlite_path(store.url) if isinstance(store.backend, SQLite) else None
-        return _revision(store) == schema_revision.REVISION and not (path and is_protected(path))
+        is_unwritable = path is not None and (is_protected(path) or is_disk_full(path))
+        return _revision(store) == schema_revision.REVISION and not is_unwritable
 
 
 def _backend(url: URL, *, create: bool, durable: bool, read_only: bool) -> Backend:

@@ -11,7 +11,7 @@ import click
 from ganger.cli.archives import first_line_of
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.exported_logs import check_empty, import_exported
+from ganger.cli.exported_logs import check_empty, import_exported, whole_cluster_or_none
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.options import STANDARD, server_option
 from ganger.cli.settings import Settings, pass_settings
@@ -178,35 +178,22 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
 
 
 def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
-    """Import what was observed of a cluster, first into a temporary store, so that it is imported as a whole
-    or not at all. `paths` says where the content of each file is."""
-    from tempfile import TemporaryDirectory, TemporaryFile
-
+    """Import what was observed of a cluster. `paths` says where the content of each file is."""
     from ganger.cli.archives import name_of
     from ganger.cli.observing import has_log, missing_in, tell_what_was_read
-    from ganger.cli.open_cluster import open_for_writing, opened, save_snapshots
     from ganger.live.reading.files import Tally, opened_source
     from ganger.live.reading.following import follow
-    from ganger.store.files.archive import export_log
-    from ganger.store.files.importing import import_log
     from ganger.worker.clocks import VirtualClock
 
     check_empty(settings)
     tally, clock = Tally(), VirtualClock(0)
-    with ExitStack() as opened_files, TemporaryDirectory() as folder, TemporaryFile() as archive:
+    with ExitStack() as opened_files, whole_cluster_or_none(settings, clock) as cluster:
         sources = [
             opened_files.enter_context(opened_source(path, name_of(file), tally))
             for file, path in paths.items()
         ]
-        beside = Settings(str(Path(folder) / "import.db"), settings.cluster)
-        with open_for_writing(beside, clock=clock, durable=False) as cluster:
-            unread = follow(cluster, clock, sources)
-            missing = missing_in(cluster)
-            export_log(cluster.log, archive)
-        archive.seek(0)
-        with opened(settings, create=True) as store:
-            head = import_log(store, settings.cluster, archive)
-            save_snapshots(store, [settings.cluster])
+        unread = follow(cluster, clock, sources)
+        missing, head = missing_in(cluster), cluster.log.head()
     tell_what_was_read(tally, unread, clock.now(), missing, log=has_log(sources), of=cluster.state.observed)
     return head
 

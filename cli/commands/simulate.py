@@ -36,9 +36,10 @@ def command(
     TRACE is a folder with nodes.csv and jobs.csv. The cluster must be new. Afterwards, queue, why, history
     and replay show what happened.
     """
+    from ganger.cli.exported_logs import whole_cluster_or_none
     from ganger.cli.open_cluster import open_for_writing
     from ganger.cli.text.simulation import summary_lines
-    from ganger.replay.simulating.simulate import simulate
+    from ganger.replay.simulating.simulate import require_empty_cluster, simulate
     from ganger.replay.simulating.traces import NAMESPACE, read_trace
     from ganger.worker.clocks import VirtualClock
 
@@ -48,7 +49,9 @@ def command(
             f"{trace} has no nodes: name a folder with nodes.csv and jobs.csv, or use `ganger plan --node`"
         )
     clock = VirtualClock(0)
-    with open_for_writing(settings, clock=clock, durable=False) as cluster, progress("simulating") as bar:
+    with open_for_writing(settings) as stored:  # before the long run
+        require_empty_cluster(stored)
+    with whole_cluster_or_none(settings, clock) as cluster, progress("simulating") as bar:
         summary = simulate(cluster, clock, read, nodes=nodes, speedup=speedup, config=config, progress=bar)
     for each in read.notes:
         note(each)

@@ -73,10 +73,7 @@ def simulate(
     Jobs arrive `speedup` times as fast as in the trace and run as long as there. Raises a GangerError if the
     cluster has events.
     """
-    if cluster.state.position:
-        raise GangerError(
-            f"cluster {cluster.log.stream!r} is not empty; simulate in a new one with `--cluster NAME`"
-        )
+    require_empty_cluster(cluster)
     kept = trace.nodes[:nodes]
     jobs = [job for job in trace.jobs if job.duration_s is not None]
     simulation = _Simulation(cluster, clock)
@@ -92,6 +89,14 @@ def simulate(
             progress(number, len(jobs))
     simulation.advance(None)
     return simulation.summary(nodes=len(kept), jobs=len(jobs), skipped=len(trace.jobs) - len(jobs))
+
+
+def require_empty_cluster(cluster: Cluster) -> None:
+    """Raise a GangerError if `cluster` has events."""
+    if cluster.state.position:
+        raise GangerError(
+            f"cluster {cluster.log.stream!r} is not empty; simulate in a new one with `--cluster NAME`"
+        )
 
 
 class _Simulation(JobController[SimulatedJob]):

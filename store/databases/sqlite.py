@@ -18,6 +18,7 @@ from ganger.store.databases.backend import DiskUse
 from ganger.store.databases.file_identity import FileIdentity
 from ganger.store.databases.poll import FilePoll
 from ganger.store.databases.write_queue import LOCKED, write_queue_of
+from ganger.store.disks import is_disk_full, warn_once_of_network_disk
 from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import packed
 from ganger.store.rows import Rows, StreamRow
@@ -67,6 +68,8 @@ _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
         "cannot be read or written: check the disk, it reports an error",
     ),
 }
+_PERHAPS_FULL = (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
+"""SQLite reports these if it cannot create or extend the -shm or -wal file."""
 
 
 class SQLite:
@@ -80,9 +83,13 @@ class SQLite:
         self._where = url.database or ""
         self._timeout_s = float(str(url.query.get("timeout", BUSY_TIMEOUT_S)))
         self._write_queue = write_queue_of(self._where)
-        protected = path.resolve() if read_only and path is not None and is_protected(path) else None
-        if protected is not None:
-            url = _without_writing(url, protected)
+        self._path, self._read_only = path and path.resolve(), read_only
+        if self._path and durable:
+            warn_once_of_network_disk(self._path.parent)
+        unwritten = self._path if read_only else None
+        how = {} if unwritten is None else _reading_parameters(unwritten)
+        if unwritten and how:
+            url = url.set(database=unwritten.as_uri()).update_query_dict({"uri": "true", **how})
         self.engine = create_engine(
             url,
             # sqlite3 does not begin transactions itself: `_begin` does, with the right kind.
@@ -107,8 +114,8 @@ class SQLite:
             connection.execute(f"PRAGMA query_only = {read_only}")
 
         event.listen(self.engine, "begin", _begin)
-        if protected is not None and "immutable" in url.query:
-            _refuse_changes(self.engine, protected)
+        if unwritten and "immutable" in how:
+            _refuse_changes(self.engine, unwritten)
 
     def close(self) -> None:
         self.engine.dispose()
@@ -169,9 +176,18 @@ class SQLite:
 
     def explain(self, error: Exception, where: str) -> errors.StoreError:
         cause = getattr(error, "orig", error)
-        code = getattr(cause, "sqlite_errorcode", None)
-        if code is not None and code & 0xFF in _ERRORS:  # the low byte is the primary result code
-            kind, text = _ERRORS[code & 0xFF]
+        code = getattr(cause, "sqlite_errorcode", 0) & 0xFF  # the low byte is the primary result code
+        if code in _PERHAPS_FULL and self._path and is_disk_full(self._path):
+            code = sqlite3.SQLITE_FULL
+        if code in _ERRORS:
+            kind, text = _ERRORS[code]
+            if (
+                kind is errors.StoreFull
+                and self._read_only
+                and self._path
+                and _has_commits_in_wal(self._path)
+            ):
+                text += f", or read a copy of it and of {self._path}-wal on another disk"
             return kind(f"the store {where} {text} ({cause})")
         if _NOT_UTF8 in str(cause):  # said by sqlite3 itself, without a code
             return errors.StoreDamaged(f"the store {where} is damaged: it contains text that is not UTF-8")
@@ -201,26 +217,40 @@ def is_protected(path: Path) -> bool:
     return not all(os.access(each, os.W_OK) and each.stat().st_mode & 0o222 for each in (file, file.parent))
 
 
-def _without_writing(url: URL, path: Path) -> URL:
-    """The URL that reads `path` and creates no file beside it.
+def _reading_parameters(path: Path) -> dict[str, str]:
+    """Return the URI parameters that read `path` if no file can be created beside it; otherwise none.
 
-    A reader in WAL mode needs the -wal and -shm files. Without them, no process has the store open and the
-    file has all events, so it is read without locks. Source: sqlite.org/wal.html, "Read-Only Databases".
+    A reader in WAL mode needs the -wal and -shm files. If there are no commits in a -wal file, `path` has all
+    events, and can be read without locks. Source: sqlite.org/wal.html, "Read-Only Databases".
     """
-    wal, shared = Path(f"{path}-wal"), Path(f"{path}-shm")
-    in_use = wal.exists() and (shared.exists() or wal.stat().st_size > 0)
-    how = {"mode": "ro"} if in_use else {"immutable": "1"}
-    return url.set(database=path.as_uri()).update_query_dict({"uri": "true", **how})
+    has_commits = _has_commits_in_wal(path)
+    if is_protected(path):
+        is_open = Path(f"{path}-wal").exists() and Path(f"{path}-shm").exists()
+        return {"mode": "ro"} if has_commits or is_open else {"immutable": "1"}
+    return {"immutable": "1"} if not has_commits and is_disk_full(path) else {}
+
+
+def _has_commits_in_wal(path: Path) -> bool:
+    try:
+        return Path(f"{path}-wal").stat().st_size > 0
+    except FileNotFoundError:
+        return False
 
 
 def _refuse_changes(engine: Engine, path: Path) -> None:
-    """Fail each transaction that ends after another user has written `path`, which is read without locks."""
+    """Fail each transaction that may be wrong or stale, since `path` is read without locks and its WAL."""
     opened = path.stat().st_mtime_ns
+    message = f"the store {path} was changed while it was read: start ganger again"
+
+    @event.listens_for(engine, "begin")
+    def _begun(_connection: Connection) -> None:
+        if _has_commits_in_wal(path):
+            raise errors.StoreLocked(message)
 
     @event.listens_for(engine, "commit")
     def _ended(_connection: Connection) -> None:
         if path.stat().st_mtime_ns != opened:
-            raise errors.StoreLocked(f"the store {path} was changed while it was read: try again")
+            raise errors.StoreLocked(message)
 
 
 def _insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:

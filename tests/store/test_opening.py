@@ -1,7 +1,9 @@
 """Opening a store: what is there, whose it is, how old; and one clear line for all that can be wrong."""
 
 import os
+import re
 import sqlite3
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from urllib.parse import quote
@@ -196,6 +198,31 @@ def test_a_database_without_an_encoding_is_refused(postgres: Postgres) -> None:
 def test_a_connection_without_an_encoding_is_refused(postgres_url: str) -> None:
     with pytest.raises(errors.StoreError, match="client_encoding is SQL_ASCII: set it to UTF8"):
         open_store(f"{postgres_url}&client_encoding=SQL_ASCII", create=False)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux lists its mounts in a file")
+@pytest.mark.parametrize(("kind", "warnings"), [("nfs4", 1), ("fuse.sshfs", 1), ("ext4", 0), ("fuse", 0)])
+def test_a_network_file_system_gets_one_warning(
+    sqlite_path: Path,
+    kind: str,
+    warnings: int,
+    monkeypatch: pytest.MonkeyPatch,
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    """The mounts are those of this machine, with other types. Only the store's mount has the type `kind`."""
+    device, mounts = sqlite_path.stat().st_dev, sqlite_path.with_name("mountinfo")
+    own = f" {os.major(device)}:{os.minor(device)} "
+    lines = Path("/proc/self/mountinfo").read_text().splitlines(keepends=True)
+    if not any(own in line for line in lines):
+        pytest.skip("this file system gives its files devices of their own")
+    mounts.write_text(
+        "".join(re.sub(r" - \S+", f" - {kind if own in line else 'cifs'}", line) for line in lines)
+    )
+    monkeypatch.setattr("ganger.store.disks._MOUNTS", mounts)
+    for read_only in (True, False):
+        open_store(sqlite_path, create=False, read_only=read_only).close()
+    assert len(caplog.messages) == warnings
+    assert all(f"{sqlite_path.parent} is on a network file system" in line for line in caplog.messages)
 
 
 def test_a_locked_file_says_so(sqlite_path: Path) -> None:
