@@ -26,13 +26,14 @@ class DiskUse(msgspec.Struct, frozen=True):
 class Backend(Protocol):
     """One database engine. Connections are inside a transaction that the caller began.
 
-    `reader` is `engine` for transactions that see one state of the database.
+    `reader` is `engine` for transactions that see one state of the database, `writer` for those that write.
     `write_unlocked` takes up to `unlocked_limit` events, 0 where it saves nothing. `clock` selects the time
     in microseconds; None if the database runs on this machine's clock.
     """
 
     engine: Engine
     reader: Engine
+    writer: Engine
     unlocked_limit: int
     clock: str | None
 
@@ -41,7 +42,7 @@ class Backend(Protocol):
         ...
 
     def writing(self) -> AbstractContextManager[Connection]:
-        """Begin a transaction that writes."""
+        """Begin a transaction of `writer` when it is this thread's turn."""
         ...
 
     def listen(self) -> ChangeConnection:

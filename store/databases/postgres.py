@@ -136,6 +136,7 @@ class PostgreSQL:
         self._settings = SESSION if durable else {**SESSION, "synchronous_commit": "off"}
         self.engine = create_engine(url, pool_size=POOLED, max_overflow=0, pool_timeout=PATIENCE_S)
         self.reader: Engine = self.engine.execution_options(isolation_level="REPEATABLE READ")
+        self.writer = self.engine
         # A separate pool in autocommit mode: switching it on and off for each append would cost time.
         self._single = create_engine(
             url,
@@ -156,7 +157,7 @@ class PostgreSQL:
         self._single.dispose()
 
     def writing(self) -> AbstractContextManager[Connection]:
-        return self.engine.begin()
+        return self.writer.begin()
 
     def listen(self) -> Listener:
         # Not from a pool: its connections may be broken like the one that this one replaces.

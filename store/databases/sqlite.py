@@ -99,7 +99,7 @@ class SQLite:
         )
         self.file = None if path is None else FileIdentity(self.engine, path)
         self.reader = self.engine
-        self._writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
+        self.writer: Engine = self.engine.execution_options(**{_BEGIN: "BEGIN IMMEDIATE"})
         synchronous = "FULL" if durable else "OFF"
 
         @event.listens_for(self.engine, "connect")
@@ -121,7 +121,7 @@ class SQLite:
         self.engine.dispose()
 
     def writing(self) -> AbstractContextManager[Connection]:
-        return self._write_queue.writing(self._writer, self._where, self._timeout_s)
+        return self._write_queue.writing(self.writer, self._where, self._timeout_s)
 
     def listen(self) -> FilePoll:
         pooled = self.engine.raw_connection()
