@@ -30,10 +30,11 @@ class AskedName(NamedTuple):
 
 
 class AskedPeriod(NamedTuple):
-    """Two moments as the user wrote them; None is no limit."""
+    """Two moments as the user wrote them; None is no limit. A `uid` limits a history to one object's life."""
 
     since: str | None = None
     until: str | None = None
+    uid: str | None = None
 
 
 class NameParts(NamedTuple):

@@ -48,6 +48,7 @@ class HistoryQuery(BaseModel):
     until: str | None = Field(None, description=f"up to and including this time: {FORMS}")
     at: str | None = Field(None, description="the same as `until`")
     type: list[str] = Field([], description=TYPES)
+    uid: str | None = Field(None, description="if the name was used again, only the object with this uid")
     order: Literal["oldest", "newest"] = Field("oldest", description="which come first")
     view: Literal["story"] | None = Field(
         None, description="`story`: few items, with findings for rejections"
@@ -136,7 +137,7 @@ def _excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
     check_event_types(query.type)
     field, end = under_either_name("until", query.until, "at", query.at)
     since = Edge.of(query.since, time(cluster, "since", query.since))
-    return Excerpt(cluster, ref, since, Edge.of(end, time(cluster, field, end))).existing()
+    return Excerpt(cluster, ref, since, Edge.of(end, time(cluster, field, end)), query.uid).existing()
 
 
 def _events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:

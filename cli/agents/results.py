@@ -151,6 +151,7 @@ class HistoryStep(ToolData):
 
 
 class HistoryAnswer(ToolAnswer):
+    summary: str = Field("", description="How long it has waited and run.")
     items: list[HistoryStep] = Field(description="The newest is first.")
 
 

@@ -119,6 +119,7 @@ class Tools:
 
         fields = {
             "notes": [_ONE_MOMENT] if asked.is_one_moment else [],
+            "summary": page.summary or "",
             "items": map(history_step, page.items),
         }
         return _reply(asked, results.HistoryAnswer, fields, max_kb, next_page)

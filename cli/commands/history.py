@@ -32,6 +32,7 @@ from ganger.queries.tables.unsafe_characters import escaped
     multiple=True,
     help="Print only events of this type, such as GroupAttempted. Can be repeated.",
 )
+@click.option("--uid", metavar="UID", help="If the name was used again, print only the object with this uid.")
 @click.option("--order", type=click.Choice(["oldest", "newest"]), default="oldest", help="Which come first.")
 @click.option("--limit", type=options.WholeNumber(1), metavar="N", help="Print only the first N entries.")
 @options.output_option("json", "wide")
@@ -46,6 +47,7 @@ def command(
     until: str | None,
     story: bool,
     types: tuple[str, ...],
+    uid: str | None,
     order: str,
     limit: int | None,
     output: str | None,
@@ -58,14 +60,17 @@ def command(
     """
     from ganger.cli.text.history import render_history, render_story
 
-    target, period = AskedName(words, namespace, options.is_given("namespace")), AskedPeriod(since, until)
+    target, period = (
+        AskedName(words, namespace, options.is_given("namespace")),
+        AskedPeriod(since, until, uid),
+    )
     with open_questions(settings, server) as questions:
         if story:
             page = questions.story(target, period, types=types, newest_first=order == "newest", limit=limit)
             if output == "json":
                 print_json(page)
             else:
-                print_text(render_story(page.items, wide=output == "wide", screen=current_screen()))
+                print_text(render_story(page, wide=output == "wide", screen=current_screen()))
             return
         found = _between(questions.history(target, period), since, until)
         asked: Iterable[Entry] = (each for each in found if not types or each.type in types)

@@ -226,10 +226,11 @@ class Client:
         *,
         since: str | None = None,
         until: str | None = None,
+        uid: str | None = None,
     ) -> Iterator[Entry]:
         """The history of an object, read page by page, without hidden events. Raises FromServer."""
         return entries(
-            self._events(f"{_own_path(kind, namespace, name)}/history", since=since, until=until),
+            self._events(f"{_own_path(kind, namespace, name)}/history", since=since, until=until, uid=uid),
             f"{kind}/{namespace}/{name}"
             if isinstance(kind, str)
             else f"{kind.name}/{kind.key_of(namespace, name)}",
@@ -256,7 +257,7 @@ class Client:
             page = self.request("GET", path, StoryPage, asked)
             items += page.items
             if page.next is None or len(items) == limit:
-                return StoryPage(items=tuple(items), next=page.next)
+                return StoryPage(summary=page.summary, items=tuple(items), next=page.next)
             asked[cursor] = str(page.next)
 
     def _events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:

@@ -127,7 +127,7 @@ class LocalQuestions:
         until = moment_of(cluster, period.until, "--until/--at")
         ref = self._with_history(target, until and until.position)
         first = Edge.of(period.since, since and since.now)
-        excerpt = Excerpt(cluster, ref, first, Edge.of(period.until, until and until.now))
+        excerpt = Excerpt(cluster, ref, first, Edge.of(period.until, until and until.now), period.uid)
         if not excerpt.subjects and (kind := known_kind(ref.kind)) is not None:
             raise missing(cluster.state, kind, ref.key)
         return excerpt.existing()

@@ -36,7 +36,7 @@ class RemoteQuestions:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
 
     def history(self, target: AskedName, period: AskedPeriod) -> Iterable[Entry]:
-        return self._client.history(*_in_path(target), since=period.since, until=period.until)
+        return self._client.history(*_in_path(target), **period._asdict())
 
     def story(
         self,

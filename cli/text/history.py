@@ -9,7 +9,7 @@ from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing
 from ganger.domain.kube.times import in_seconds
 from ganger.queries.past.history import Entry
-from ganger.queries.story.items import StoryItem
+from ganger.queries.story.items import StoryPage
 
 
 def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
@@ -21,18 +21,26 @@ def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Scre
     return page.text()
 
 
-def render_story(items: Iterable[StoryItem], *, wide: bool = False, screen: Screen = PIPE) -> Text:
-    """`items` as text, each with its cause unless an earlier one had that; `wide` adds all findings."""
+def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE) -> Text:
+    """`story` as text, each item with its cause unless an earlier one had that; `wide` adds all details."""
     rows: list[list[Cell]] = []
     told: set[str] = set()
-    for item in items:
+    uid, has_lives = None, len({item.uid for item in story.items} - {None}) > 1
+    for item in story.items:
+        if has_lives and item.uid not in (None, uid):
+            uid, told = item.uid, set()
+            rows.append(["", "", "", (f"uid {uid}:", FAINT)])
         time = item.time if wide else in_seconds(item.time)
         rows.append([str(item.position), (time, FAINT), str(item.count), _summary(item.text)])
         for each in (item.findings or ())[: None if wide else 1]:
             if wide or each.text not in told:
                 rows.append(["", "", "", f"  {each.code} ({each.status}): {each.text}"])
             told.add(each.text)
+        if wide and item.details and item.details not in item.text:
+            rows.append(["", "", "", f"  {item.details}"])
     page = TextLines(screen)
+    if story.summary:
+        page.line(f"It {story.summary}.")
     add_listing(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
 

@@ -1,5 +1,7 @@
 """Lengths of time for people, as kubectl writes an age: `45s`, `5m30s`, `3h20m`, `2d4h`."""
 
+from itertools import pairwise
+
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 
 _MINUTE = 60
@@ -27,6 +29,15 @@ def duration(microseconds: int) -> str:
         if seconds < limit:
             return f"{seconds // unit}{name}{_rest(seconds % unit, smaller)}"
     return f"{seconds // _YEAR}y"
+
+
+def exact_duration(microseconds: int) -> str:
+    """Return a length of time in its two largest units, such as `9d19h`, where `duration` says `9d`."""
+    seconds = max(microseconds // SECOND, 0)
+    for (unit, name), smaller in pairwise(((_DAY, "d"), (_HOUR, "h"), (_MINUTE, "m"), (1, "s"))):
+        if seconds >= unit:
+            return f"{seconds // unit}{name}{_rest(seconds % unit, smaller)}"
+    return f"{seconds}s"
 
 
 def duration_rounded_up(microseconds: int) -> str:

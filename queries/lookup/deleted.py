@@ -15,6 +15,7 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
 from ganger.queries.past.history import ends_pod
+from ganger.queries.past.lives import events_below
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
@@ -84,6 +85,11 @@ def before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
     An API server marks a Pod before it removes it. A group loses its members first.
     """
     events = log.history(f"{kind.name}/{key}", after=log.begins_after(), until=last, newest_first=True)
+    if kind is COMPOSITE_POD_GROUP:
+        below = events_below(log, f"{kind.name}/{key}", last)
+        events = iter(
+            sorted({*events, *(each for each in below if each.position > log.begins_after())})[::-1]
+        )
     begins = (f"{kind.name}Added", PodAdded.__name__, *_BINDINGS)
     ends = list(filter(_ends_or_marks_pod, takewhile(lambda stored: stored.type not in begins, events)))
     together = (each for each in ends if kind is POD or ends[0].at - each.at <= _TOGETHER_US)

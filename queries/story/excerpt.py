@@ -2,14 +2,16 @@
 
 import heapq
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import NamedTuple, Self
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import known_kind, not_found
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, known_kind, not_found
+from ganger.domain.kube.wording import named
 from ganger.queries.past.history import Entry, entries, events_of, gap_entries
+from ganger.queries.past.lives import Life, events_below, lives_of, subject_in_log
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -33,12 +35,16 @@ class Edge(NamedTuple):
 
 @dataclass(frozen=True)
 class Excerpt:
-    """The history of `ref` from `since` up to `until`. That of a job has the events of all its objects."""
+    """The history of `ref` from `since` up to `until`. That of a job has the events of all its objects.
+
+    With a `uid`, it has only the life of that object.
+    """
 
     cluster: Cluster
     ref: Ref
     since: Edge | None = None
     until: Edge | None = None
+    uid: str | None = None
 
     @cached_property
     def subjects(self) -> list[str]:
@@ -50,8 +56,21 @@ class Excerpt:
             return subjects_of_job(self.cluster, self.ref)
         return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]
 
+    @cached_property
+    def lives(self) -> list[Life]:
+        """Its lives up to `until`, with their events before `since`, and those of a composite's groups."""
+        events = self._events_of_name(0, self.last)
+        if self.ref.kind == COMPOSITE_POD_GROUP.name:
+            events = iter(sorted({*events, *events_below(self.cluster.log, self.ref.subject, self.last)}))
+        return [each for each in lives_of(events, subject_in_log(self.ref)) if self.uid in (None, each.uid)]
+
     def existing(self) -> Self:
-        """The excerpt itself. Raises NotFound if the log never had `ref`."""
+        """The excerpt itself. Raises NotFound if the log never had `ref`, or not with `uid`."""
+        if self.subjects and self.uid is not None and not self.lives:
+            uids = [f'"{each.uid}"' for each in replace(self, uid=None).lives if each.uid]
+            had = f"it has had {named(uids[::-1])}" if uids else "the log has no uid of it"
+            message = f'{self.ref.kind} "{self.ref.name}" with uid "{self.uid}" not found: {had}'
+            raise NotFound(message, name=self.ref.name, kind=self.ref.kind)
         if self.subjects:
             return self
         kind, ref = known_kind(self.ref.kind), self.ref
@@ -63,9 +82,15 @@ class Excerpt:
         self, *, after: int = 0, before: int | None = None, limit: int | None = None
     ) -> Iterator[StoredEvent]:
         """Its events between two positions, oldest first. Only `limit` of them are needed."""
-        log, kind = self.cluster.log, known_kind(self.ref.kind)
-        after = max(after, self._after)
+        after = max(after, self.begins_after)
         last = self.last if before is None else max(min(self.last, before - 1), 0)
+        if self.uid is None:
+            return self._events_of_name(after, last, limit)
+        positions = {event.position for life in self.lives for event in life.events}
+        return (each for each in self._events_of_name(after, last) if each.position in positions)
+
+    def _events_of_name(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
+        log, kind = self.cluster.log, known_kind(self.ref.kind)
         if kind is not None:
             return events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
         found = {event.position: event for _, event in log.histories(self.subjects, until=last)}
@@ -83,8 +108,17 @@ class Excerpt:
         own = entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
         return heapq.merge(own, self.gaps(), key=lambda entry: entry.position)
 
-    @property
-    def _after(self) -> int:
+    @cached_property
+    def end_time(self) -> int:
+        """The time of its end. Of a real cluster, the log tells nothing after its last event."""
+        if self.until is not None:
+            return self.until.at
+        at = self.cluster.log.head().at
+        return at if self.cluster.state.observed is not None else max(at, self.cluster.clock.now())
+
+    @cached_property
+    def begins_after(self) -> int:
+        """The position before its first event."""
         if self.since is None:
             return 0
         if self.since.position is None:

@@ -19,6 +19,10 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     """How many events the item summarizes."""
     text: str
     """What happened, in words."""
+    uid: str | None = None
+    """The uid of the object in whose life this happened. A name that is used again has another uid."""
+    details: str | UnsetType = UNSET
+    """For a wait, the words of its first rejection, and the names of some jobs that were in its way."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
     """For a wait or a failure, what `why` finds at that time. Empty if that time was pruned."""
 
@@ -26,6 +30,8 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
 class StoryPage(msgspec.Struct, frozen=True, kw_only=True):
     """A page of a story."""
 
+    summary: str | None = None
+    """How long the newest object with this name has waited and run. Only Pods, groups and jobs have one."""
     items: tuple[StoryItem, ...]
     """The items, the oldest first unless the request asks for another order."""
     next: int | None

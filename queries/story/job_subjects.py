@@ -18,6 +18,7 @@ from ganger.live.jobs.makers import Makers
 from ganger.live.jobs.owners import Maker, kind_word, named_above
 from ganger.live.jobs.registry import READERS
 from ganger.live.jobs.viewing import view_of
+from ganger.queries.past.lives import subject_in_log
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 
@@ -57,11 +58,6 @@ def job_behind(cluster: Cluster, found: Ref, kind: str, name: str) -> Ref:
                     if each is not None and (kind_word(each.qualified), each.name) == (kind_word(kind), name):
                         return Ref(each.kind, found.namespace, name)
     return found
-
-
-def subject_in_log(job: Ref) -> str:
-    """Events name the kind of a job without its API group."""
-    return f"{job.kind.partition('.')[0]}/{job.key}"
 
 
 def _present(cluster: Cluster, job: Ref) -> list[str]:

@@ -1,105 +1,250 @@
-"""The jobs that were in the way of a job while it waited, and those that came later and started first."""
+"""Follows a wait to its end: which jobs had the room, and which came later and got it first.
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field
-from typing import Final
+The room is the scarcest resource on the nodes that the job could use, or else the quota of its cohort.
+"""
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.findings.phrase import Listed, Phrase
-from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.domain.log.events import ObjectObserved
+from ganger.domain.explaining.waiting.contention import Contention, contention_of
+from ganger.domain.findings.phrase import Listed, Phrase, Ref
+from ganger.domain.kube.ages import exact_duration
+from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.kube.wording import so_many
+from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.quota.objects import QuotaNode
 from ganger.domain.quota.tree import QuotaTree
-from ganger.domain.state.state import State
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.reducer import fold
 from ganger.live.jobs.owners import owner_of
 from ganger.live.queues.kueue.reading import kueue_reading
 from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.past.admissions import job_of_workload
-from ganger.queries.waiting.wait import wait_of
+from ganger.queries.story.runs import pod_named_in
+from ganger.queries.waiting.wait import DAEMON_SET
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.queries.why.trial.dry_run_scheduler import entity_of
+from ganger.worker.cluster import Cluster
 
-_MOST_READ: Final = 200_000
-"""Events that are searched for one wait."""
+MOST_FOLLOWED: Final = 200_000
+"""Events that are read for one wait, the newest ones."""
+
+_MOST_OWNERS: Final = 5_000
+"""Gangs and single Pods of one wait whose owners are looked up."""
+
+
+class RoomChange(NamedTuple):
+    """Something that may have ended a wait: `subject` did `what`. The largest `amount` is named."""
+
+    position: int
+    at: int
+    subject: str
+    what: str
+    amount: int = 0
+
+
+@dataclass
+class _Use:
+    """A Pod or a Workload of `job` has an `amount` of the room at a `place`, `since` a time until its `end`.
+
+    It `is_later` if it was created after the job that waits, and got the room during the wait. `uid` tells
+    apart gangs or single Pods that have had one name.
+    """
+
+    job: str
+    place: str
+    amount: int
+    since: int
+    is_later: bool
+    uid: str = ""
+    end: tuple[int, int] | None = None
+    """A position and its time."""
 
 
 @dataclass
 class Rivals:
-    """Subjects in the order in which they were found. Either there are no others, or it `is_cut_off`."""
+    """The jobs that had the room in some waits. Either there are no others, or it `is_cut_off`.
 
-    in_the_way: list[str] = field(default_factory=list)
-    overtakers: list[str] = field(default_factory=list)
+    `lengths` says for how many microseconds each had some of the room, and `amounts` how much that was.
+    """
+
+    lengths: dict[str, int] = field(default_factory=dict)
+    amounts: dict[str, int] = field(default_factory=dict)
+    overtakers: dict[tuple[str, str], None] = field(default_factory=dict)
+    changes: list[RoomChange] = field(default_factory=list)
     is_cut_off: bool = False
 
     def distinct(self) -> tuple[list[str], list[str]]:
-        """Those that were only in the way, and the overtakers. Each job is there once."""
-        overtakers = dict.fromkeys(self.overtakers)
-        return [each for each in dict.fromkeys(self.in_the_way) if each not in overtakers], list(overtakers)
+        """Return the jobs that were only in the way, the longest first, and the overtakers."""
+        later = dict.fromkeys(job for job, _ in self.overtakers)
+        return [each for each in self._longest_first() if each not in later], list(later)
 
     def add(self, other: "Rivals") -> None:
-        self.in_the_way += other.in_the_way
-        self.overtakers += other.overtakers
+        for job, length in other.lengths.items():
+            self.lengths[job] = self.lengths.get(job, 0) + length
+            self.amounts[job] = max(self.amounts.get(job, 0), other.amounts[job])
+        self.overtakers |= other.overtakers
+        self.changes += other.changes
         self.is_cut_off |= other.is_cut_off
 
     def clauses(self) -> Iterator[Phrase]:
+        """Yield how many later jobs started first, and which job had the room longest."""
+        at_least = "at least " if self.is_cut_off else ""
+        if self.overtakers:
+            yield (f"{at_least}{so_many(len(self.overtakers), 'later job')} started first",)
+        for job in self._longest_first()[:1]:
+            if self.lengths[job] >= SECOND:
+                longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
+                yield Ref.of(job), f" had the room{longest} ({at_least}{exact_duration(self.lengths[job])})"
+
+    def names(self) -> Iterator[Phrase]:
+        """Yield the names of some jobs that were in the way, and of some overtakers."""
         for words, jobs in zip(("in its way: ", "overtaken by "), self.distinct(), strict=True):
             if jobs:
                 yield words, "at least " if self.is_cut_off else "", Listed.of(*jobs)
 
-    def add_on_nodes(self, case: Case, since: int) -> None:
-        """Those that have its nodes in the State of `case`, and those that got them first `since` a time."""
-        if case.record is None:
-            return
-        wait = wait_of(case.cluster, case.state, case.record)
-        later = (each for each in wait.overtaken_by[::-1] if parse_rfc3339(each.started) >= since)
-        self.in_the_way += (each.workload or each.object for each in wait.holders)
-        self.overtakers += (each.workload or each.object for each in later)
-        self.is_cut_off |= bool(wait.more_holders or wait.more_overtakers or wait.overtakers_cut_off)
-
-    def add_in_kueue(self, case: Case, until: int) -> None:
-        """Those with quota of its cohort, from the State of `case` to a position.
-
-        Only a job of its own ClusterQueue can overtake it.
-        """
-        if (queued := queued_workload(case)) is None:
-            return
-        own, objects = queued.workload, kueue_reading(case.state).objects
-        local = objects.local_queues.get(f"{own.namespace}/{own.queue}")
-        if local is None or local.cluster_queue not in objects.cluster_queues:
-            return
-        tree, home = QuotaTree(objects), local.cluster_queue
-        above = set(tree.path(QuotaNode("ClusterQueue", home)))
-        queues = {name for name, each in objects.cluster_queues.items() if above & {*tree.path(each.node)}}
-        held = [
-            (each.reservation.cluster_queue != home, each.reservation.since_us, key)
-            for key, each in objects.workloads.items()
-            if each.reservation and not each.finished and each.reservation.cluster_queue in queues
-        ]
-        had = {own.key, *(key for *_, key in held)}
-        self.in_the_way += (_job(case.state, key) for *_, key in sorted(held) if key != own.key)
-        read = case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).get(
-            own.key
-        )  # Kueue may not have made it yet
-        created = (read and read.manifest["metadata"].get("creationTimestamp")) or rfc3339(case.now)
-        after = case.state.position
-        self.is_cut_off |= until > after + _MOST_READ
-        for stored in case.cluster.log.of_type(
-            ObjectObserved.__name__, after=after, until=min(until, after + _MOST_READ)
-        ):
-            if b'"admission"' not in stored.line or b'"Finished"' in stored.line:
-                continue
-            seen = CURRENT.event(stored.type, stored.line).payload
-            assert isinstance(seen, ObjectObserved)
-            manifest = msgspec.json.decode(seen.object)
-            queue = ((manifest.get("status") or {}).get("admission") or {}).get("clusterQueue")
-            if seen.kind == KUEUE_WORKLOAD.name and queue in queues and seen.key not in had:
-                had.add(seen.key)
-                is_later = queue == home and (manifest["metadata"].get("creationTimestamp") or "") > created
-                job = owner_of(manifest["metadata"]) or f"Workload/{seen.key}"
-                (self.overtakers if is_later else self.in_the_way).append(job)
+    def _longest_first(self) -> list[str]:
+        return sorted(self.lengths, key=lambda job: (-self.lengths[job], -self.amounts[job], job))
 
 
-def _job(state: State, key: str) -> str:
-    return job_of_workload(state.read_objects[KUEUE_WORKLOAD.name][key]).subject
+def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
+    """Return the rivals from the time `since` to a position and its time. It folds the State of `case`."""
+    state, cluster = case.state, case.cluster
+    first = _contention(case)
+    if first is None:
+        return Rivals()
+    uses: list[_Use] = []
+    open_uses: dict[str, _Use] = {}
+    manifests: dict[str, int] = {}
+    changes: list[RoomChange] = []
+
+    def note(key: str, pod: Pod | None, *, is_new: bool) -> None:
+        amount = 0 if pod is None or pod.terminal else pod.spec.shape.requested(first.resource)
+        if pod is None or pod.node is None or not amount:
+            if key in open_uses:
+                open_uses.pop(key).end = state.position, state.at
+        elif key not in open_uses:
+            job = pod.subject if pod.group is None else state.entity_name(pod)
+            is_later = is_new and pod.created_us > first.since
+            uid = ((pod.group and state.group_of(job)) or pod).uid
+            uses.append(_Use(job, pod.node, amount, state.at if is_new else since, is_later, uid))
+            open_uses[key] = uses[-1]
+            manifests.setdefault(job, pod.manifest)
+
+    for key, pod in state.pods.items():
+        note(key, pod, is_new=False)
+    own_manifest = next(state.pending_of(state.queue.entities[first.entity])).manifest
+    for stored in cluster.log.read(state.position, until[0]):
+        event = CURRENT.event(stored.type, stored.line)
+        fold(state, (event,))
+        if (named := pod_named_in(event.payload)) is not None:
+            note(named, state.pods.get(named), is_new=True)
+        elif isinstance(event.payload, ev.NodeAdded | ev.Updated):
+            what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
+            changes.append(RoomChange(event.position, event.at, ev.subjects(event.payload)[0], what))
+    entity = state.queue.entities.get(first.entity)
+    last = None if entity is None else contention_of(state, entity, also_if_untried=True)
+    nodes = first.nodes | (last or first).nodes
+    uses = [each for each in uses if each.place in nodes and each.job != first.entity]
+    others, is_cut_off = _by_owner(cluster, uses, manifests, own_manifest)
+    rivals = _summed(others, until[1], "freed room")
+    concerned = {first.entity, *(f"Node/{node}" for node in nodes)}
+    rivals.changes += (each for each in changes if each.subject in concerned)
+    rivals.is_cut_off = is_cut_off
+    return rivals
+
+
+def _by_owner(
+    cluster: Cluster, uses: list[_Use], manifests: dict[str, int], own_manifest: int
+) -> tuple[list[_Use], bool]:
+    """Return the `uses` of other jobs under the names of their owners, and whether some are left out."""
+    every = list(dict.fromkeys(each.job for each in uses))
+    jobs = every[:_MOST_OWNERS]
+    found = cluster.manifests_at({own_manifest, *(manifests[job] for job in jobs)})
+    own = owner_of(found[own_manifest]["metadata"])
+    owners = {job: owner_of(found[manifests[job]]["metadata"]) or job for job in jobs}
+    others = {
+        job: owner for job, owner in owners.items() if owner != own and not owner.startswith(DAEMON_SET)
+    }
+    kept = (each for each in uses if each.job in others)
+    named = [
+        each if others[each.job] == each.job else replace(each, job=others[each.job], uid="") for each in kept
+    ]
+    return named, jobs != every
+
+
+def _contention(case: Case) -> Contention | None:
+    entity = None if case.record is None else entity_of(case.state, case.record)
+    return None if entity is None else contention_of(case.state, entity)
+
+
+def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
+    """Return the jobs with quota of its cohort. Only a job of its own ClusterQueue can overtake it."""
+    if (queued := queued_workload(case)) is None:
+        return Rivals()
+    own, objects = queued.workload, kueue_reading(case.state).objects
+    local = objects.local_queues.get(f"{own.namespace}/{own.queue}")
+    if local is None or local.cluster_queue not in objects.cluster_queues:
+        return Rivals()
+    tree, home = QuotaTree(objects), local.cluster_queue
+    above = set(tree.path(QuotaNode("ClusterQueue", home)))
+    queues = {name for name, each in objects.cluster_queues.items() if above & {*tree.path(each.node)}}
+    uses: list[_Use] = []
+    open_uses: dict[str, _Use] = {}
+
+    def note(key: str, manifest: Any, moment: tuple[int, int] | None) -> None:
+        if (queue := _queue_with_quota(manifest)) not in queues:
+            if key in open_uses:
+                open_uses.pop(key).end = moment
+        elif key not in open_uses and key != own.key:
+            created = manifest["metadata"].get("creationTimestamp")
+            is_later = bool(moment and created) and parse_rfc3339(created) > (own.created_us or case.now)
+            job, at = owner_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
+            uses.append(_Use(job, queue, queue == home, at, is_later and queue == home))
+            open_uses[key] = uses[-1]
+
+    for key, read in case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).items():
+        note(key, read.manifest, None)
+    log, types = case.cluster.log, (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
+    events = (each for name in types for each in log.of_type(name, after=case.state.position, until=until[0]))
+    for stored in sorted(each for each in events if KUEUE_WORKLOAD.name.encode() in each.line):
+        seen = CURRENT.event(stored.type, stored.line).payload
+        if isinstance(seen, ev.ObjectObserved | ev.ObjectGone) and seen.kind == KUEUE_WORKLOAD.name:
+            manifest = msgspec.json.decode(seen.object) if isinstance(seen, ev.ObjectObserved) else {}
+            note(seen.key, manifest, (stored.position, stored.at))
+    return _summed(uses, until[1], "freed quota")
+
+
+def _queue_with_quota(workload: Any) -> str:
+    """Return the ClusterQueue in which a Workload has quota, or an empty text."""
+    status = workload.get("status") or {}
+    true = {each.get("type") for each in status.get("conditions") or () if each.get("status") == "True"}
+    return "" if "Finished" in true else (status.get("admission") or {}).get("clusterQueue") or ""
+
+
+def _summed(uses: Iterable[_Use], end: int, freeing: str) -> Rivals:
+    """Return the rivals for `uses`, which are in the order of their beginnings. All end by `end`."""
+    by_job: dict[str, list[_Use]] = {}
+    for each in uses:
+        by_job.setdefault(each.job, []).append(each)
+    rivals = Rivals()
+    for job, own in by_job.items():
+        rivals.lengths[job], rivals.amounts[job] = _covered(own, end), sum(each.amount for each in own)
+        earlier = {each.uid for each in own if not each.is_later}
+        rivals.overtakers |= {(job, each.uid): None for each in own if each.uid not in earlier}
+        rivals.changes += (RoomChange(*each.end, job, freeing, each.amount) for each in own if each.end)
+    return rivals
+
+
+def _covered(uses: Sequence[_Use], end: int) -> int:
+    """Return for how long at least one of `uses` lasted."""
+    length = reached = 0
+    for each in uses:
+        until = end if each.end is None else each.end[1]
+        length += max(until - max(each.since, reached), 0)
+        reached = max(reached, until)
+    return length

@@ -8,10 +8,10 @@ a Pod never join a run of the Pod that it replaces, unless they repeat a result 
 
 import re
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.domain.explaining.event_summaries import finding_in, result_of, summary_of
 from ganger.domain.findings.phrase import Ref
@@ -20,14 +20,15 @@ from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.queries.past.admissions import Turn
-from ganger.queries.past.history import attempt_in, phase_in
+from ganger.queries.past.history import attempt_in, ends_pod, phase_in
 from ganger.queries.past.read_changes import ReadChange, ReadChanges
 from ganger.queries.story.generations import Generations
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
-_PAUSE_US: Final = 2 * SECOND
+PAUSE_US: Final = 2 * SECOND
 
 _PARTICULARS: Final = re.compile(r"[\d-]")
 """A word with one of these is taken for a number or a name."""
@@ -45,28 +46,61 @@ _HAPPENED: Final = {
 """By the end of the name of an event's type."""
 
 
+PENDING: Final = "pending"
+ON_NODE: Final = "on a node"
+
+
+class PodChange(NamedTuple):
+    """From this event on, `pod` is `PENDING`, `ON_NODE`, or has ended (None)."""
+
+    position: int
+    at: int
+    pod: str
+    stage: str | None
+
+
 @dataclass
 class Run:
     """`first` and the events like it. `settled` is the position of the last one in the batch of `first`.
 
     `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
-    `spared` are the keys of the Pods that it has evicted, and whose eviction was then called off.
+    `objects` has the object of each payload: a subject, and how many objects have had that name so far.
+    `spared` are the Pods that it has evicted, and whose eviction was then called off.
     """
 
     first: StoredEvent
+    last: StoredEvent
     batch: int
     settled: int
     found: ev.GroupAttempted | None
     change: ReadChange | None
+    is_of_subject: bool
     payloads: list[ev.Payload] = field(default_factory=list)
-    spared: set[str] = field(default_factory=set)
+    objects: list[tuple[str, int]] = field(default_factory=list)
+    spared: set[tuple[str, int]] = field(default_factory=set)
+    pod_changes: list[PodChange] = field(default_factory=list)
+
+    def add(self, stored: StoredEvent, payload: ev.Payload, about: tuple[str, int]) -> None:
+        self.last = stored
+        self.payloads.append(payload)
+        self.objects.append(about)
+        self.pod_changes += _pod_changes(payload, stored)
+
+    def joined_by(self, others: Sequence["Run"]) -> "Run":
+        """Return a run that has the events of `others`, too."""
+        every = [self, *others]
+        return replace(
+            self,
+            last=max(run.last for run in every),
+            payloads=[each for run in every for each in run.payloads],
+            objects=[each for run in every for each in run.objects],
+            spared={each for run in every for each in run.spared},
+        )
 
     @property
     def is_called_off(self) -> bool:
         """Whether it has evictions, of which none was carried out."""
-        return bool(self.spared) and all(
-            isinstance(each, ev.PodEvicted) and each.pod in self.spared for each in self.payloads
-        )
+        return bool(self.spared) and self.spared.issuperset(self.objects)
 
     @property
     def is_rejection(self) -> bool:
@@ -117,10 +151,22 @@ class Run:
                 return self.turn in (Turn.MINOR, Turn.RECOVERED)
 
     @property
+    def is_loss(self) -> bool:
+        """Whether it deletes or ends the job, or some of its Pods or groups."""
+        first = self.payloads[0]
+        is_marked = isinstance(first, ev.PodUpdated | ev.Updated) and first.deletion is not None
+        return is_marked or ends_pod(first) or isinstance(first, ev.Deleted) or self.turn is Turn.ENDED
+
+    @property
+    def is_counted(self) -> bool:
+        """Whether its text counts objects, such as `3 Pods were created`, once there are several."""
+        return self.change is None and self._kind_and_ending is not None
+
+    @property
     def is_routine(self) -> bool:
         """Whether it comes with each start or end of a job, so that it needs no line of its own again."""
-        is_of_pods = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted)
-        return is_of_pods or self.turn is Turn.RESUMED
+        is_of_parts = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted | ev.Added | ev.Deleted)
+        return is_of_parts or self.turn is Turn.RESUMED
 
     @cached_property
     def likeness(self) -> Hashable:
@@ -129,7 +175,11 @@ class Run:
         if self.turn is not None and self.turn is not Turn.ENDED:
             return self.first.type, self.turn
         if self.change is None and not self.is_rejection:
-            return self.first.type, isinstance(first, ev.PodUpdated) and phase_in(self._updates[-1])
+            return (
+                self.first.type,
+                self.is_of_subject,
+                isinstance(first, ev.PodUpdated) and phase_in(self._updates[-1]),
+            )
         words = summary_of(first, "", self.found) if self.change is None else self.change.text
         if self.found is not None:
             words = " ".join((self.found.outcome, *(each.message for each in self.found.shapes)))
@@ -141,7 +191,7 @@ class Run:
 
     def text(self, subject: str, sees: Callable[[str], bool]) -> str:
         """One line for the story of `subject`. Events about an object that is not seen are only counted."""
-        first, last = self.payloads[0], self.payloads[-1]
+        first = self.payloads[0]
         about = {name for payload in self.payloads for name in ev.subjects(payload)}
         by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
         is_seen = all(map(sees, (about | by) - {subject}))
@@ -150,13 +200,14 @@ class Run:
         if not is_seen:
             return self._counted()
         if self.change is not None:
-            return self.change.text + self._others(about)
+            return self.change.text + self._others()
         if isinstance(first, ev.GroupAttempted):
-            assert isinstance(last, ev.GroupAttempted)
             assert self.found is not None
-            return _attempts(first, last, self.found, subject)
-        if len(self.payloads) == 1 or isinstance(first, ev.VerdictObserved | ev.Advised | ev.Setback):
-            return summary_of(first, subject) + self._others(about)
+            return _attempt(first, self.found, subject)
+        if len(set(self.objects)) == 1 and self.is_counted and len(self.payloads) > 1:
+            return summary_of(self.payloads[-1], subject)
+        if len(self.payloads) == 1 or not (self.is_counted or isinstance(first, ev.BindingFailed)):
+            return summary_of(first, subject) + self._others()
         return self._phases() or self._counted() + self._details()
 
     def _with_spared(self, by: str) -> str:
@@ -166,19 +217,22 @@ class Run:
         they = number_of(count, "it was", "they were")
         return f"the {what} of {so_many(count, 'Pod')}{by} was called off; {they} not stopped"
 
-    def _others(self, about: Iterable[str]) -> str:
-        pods = sum(name.startswith("Pod/") for name in about)
+    def _others(self) -> str:
+        pods = sum(name.startswith("Pod/") for name, _ in set(self.objects))
         return f" (the same for {so_many(pods - 1, 'other Pod')})" if pods > 1 else ""
+
+    @property
+    def _kind_and_ending(self) -> tuple[str, str] | None:
+        name = "PodBound" if isinstance(self.payloads[0], ev.BindingCompleted) else self.first.type
+        return next(((name.removesuffix(end), end) for end in _HAPPENED if name.endswith(end)), None)
 
     def _counted(self) -> str:
         """`128 Pods were created`."""
-        kind = "PodBound" if isinstance(self.payloads[0], ev.BindingCompleted) else self.first.type
-        end = next((each for each in _HAPPENED if kind.endswith(each)), None)
-        if end is None:
-            return f"{so_many(len(self.payloads), 'event')} of type {kind}"
-        count = len({getattr(each, "pod", None) or getattr(each, "key", None) for each in self.payloads})
-        happened = "released" if self._is_release else _HAPPENED[end]
-        return f"{so_many(count, kind.removesuffix(end))} {number_of(count, 'was', 'were')} {happened}"
+        if self._kind_and_ending is None:
+            return f"{so_many(len(self.payloads), 'event')} of type {self.first.type}"
+        (kind, ending), count = self._kind_and_ending, len(set(self.objects))
+        happened = "released" if self._is_release else _HAPPENED[ending]
+        return f"{so_many(count, kind)} {number_of(count, 'was', 'were')} {happened}"
 
     @property
     def _is_release(self) -> bool:
@@ -198,7 +252,11 @@ class Run:
                 return ""
 
     def _phases(self) -> str:
-        last = {each.key: "being deleted" if each.deletion else phase_in(each) for each in self._updates}
+        last = {
+            pod: "being deleted" if each.deletion else phase_in(each)
+            for pod, each in zip(self.objects, self.payloads, strict=True)
+            if isinstance(each, ev.PodUpdated)
+        }
         phases = Counter(filter(None, last.values()))
         return ", ".join(
             f"{so_many(count, 'Pod')} {number_of(count, 'is', 'are')} {phase}"
@@ -213,33 +271,37 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
     runs: list[Run] = []
     in_batch: dict[Hashable, Run] = {}
     in_row: dict[Hashable, tuple[Hashable, Run]] = {}
-    evicted_in: dict[str, Run] = {}
+    evicted_in: dict[tuple[str, int], Run] = {}
+    created = Counter[str]()
     last_batch, last_at, generations = 0, 0, Generations()
     for stored in events:
         payload, batch = CURRENT.event(stored.type, stored.line).payload, decode_line(stored.line).batch
-        if batch != last_batch and not (is_observed and stored.at - last_at <= _PAUSE_US):
+        if batch != last_batch and not (is_observed and stored.at - last_at <= PAUSE_US):
             in_batch.clear()
             generations = Generations()
         last_batch, last_at = batch, stored.at
         found = None
         if isinstance(payload, ev.GroupAttempted):
             found = payload if payload.same_as is None else findings_at(payload.same_as)
-        change = changes.of(payload, stored)
+        change, about = changes.of(payload, stored), _object_of(payload)
         voice, result = _result(payload, found, change)
-        earlier, alike = in_row.get(voice), (stored.type, result, generations.of(payload))
+        earlier, alike = in_row.get(voice), (stored.type, result, generations.of(payload), about == subject)
         if earlier is not None and earlier[0] == result:
             run = earlier[1]
         elif earlier is None and alike in in_batch and (change is None or voice is not None):
             run = in_batch[alike]
         else:
-            run = in_batch[alike] = Run(stored, batch, stored.position, found, change)
+            run = in_batch[alike] = Run(
+                stored, stored, batch, stored.position, found, change, about == subject
+            )
             runs.append(run)
-        run.payloads.append(payload)
+        created[about] += isinstance(payload, ev.Added | ev.PodAdded)
+        run.add(stored, payload, one := (about, created[about]))
         if isinstance(payload, ev.PodEvicted):
-            evicted_in[payload.pod] = run
-            run.spared.discard(payload.pod)
-        elif isinstance(payload, ev.PodUpdated) and payload.spared and payload.key in evicted_in:
-            evicted_in.pop(payload.key).spared.add(payload.key)
+            evicted_in[one] = run
+            run.spared.discard(one)
+        elif isinstance(payload, ev.PodUpdated) and payload.spared and one in evicted_in:
+            evicted_in.pop(one).spared.add(one)
         if batch == run.batch:
             run.settled = stored.position
         if voice is None:
@@ -247,6 +309,37 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
         else:
             in_row[voice] = result, run
     return runs
+
+
+def pod_named_in(payload: ev.Payload) -> str | None:
+    """Return the key of the Pod that `payload` creates, binds, changes or deletes."""
+    if isinstance(payload, ev.PodAdded | ev.PodUpdated | ev.PodDeleted):
+        return payload.key
+    if isinstance(payload, ev.PodBound | ev.PodPlaced | ev.PodAssumed | ev.BindingFailed):
+        return payload.pod
+    return None
+
+
+def _object_of(payload: ev.Payload) -> str:
+    """Return the subject of the Pod that `payload` is about, or else its first subject."""
+    subjects = ev.subjects(payload)
+    return next((each for each in subjects if each.startswith("Pod/")), subjects[0])
+
+
+def _pod_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
+    stage: str | None
+    match payload:
+        case ev.PodAdded() | ev.PodUpdated() if phase_in(payload) in TERMINAL_PHASES:
+            stage = None
+        case ev.PodAdded(node=None) | ev.BindingFailed():
+            stage = PENDING
+        case ev.PodAdded() | ev.PodBound() | ev.PodPlaced() | ev.PodAssumed():
+            stage = ON_NODE
+        case ev.PodDeleted():
+            stage = None
+        case _:
+            return []
+    return [PodChange(stored.position, stored.at, str(pod_named_in(payload)), stage)]
 
 
 def _result(
@@ -273,12 +366,9 @@ def _result(
     return None, None
 
 
-def _attempts(
-    first: ev.GroupAttempted, last: ev.GroupAttempted, found: ev.GroupAttempted, subject: str
-) -> str:
-    """`attempts 1 to 5: Unschedulable: …`, and for a group why its first Pod did not fit."""
-    numbers = f"attempt {first.number}" if first is last else f"attempts {first.number} to {last.number}"
+def _attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -> str:
+    """`attempt 1: Unschedulable: …`, and for a group why its first Pod did not fit."""
     of = "" if subject in ev.subjects(found) or subject.startswith("Pod/") else f" of {first.entity}"
-    text = f"{numbers}{of}: {result_of(first, subject, found)}"
+    text = f"attempt {first.number}{of}: {result_of(first, subject, found)}"
     is_refused_group = first.outcome != "scheduled" and found.groups and not subject.startswith("Pod/")
     return f"{text}; {found.shapes[0].message}" if is_refused_group and found.shapes else text

@@ -2,29 +2,65 @@
 
 A wait begins with a rejection. It has all further rejections with the same cause, and ends when the cause
 changes or the job passes the stage of the cause. So its length is known, however seldom a program repeats
-itself. Of steps that are alike, the last stands alone and all before it are one step. So the length of a
-story depends on how many different things happened, and not on how often.
+itself. A job also waits while no program refuses it, such as a gang with too few Pods. Such a wait has no
+event, so it belongs to the step before it.
+
+Steps in a row that are alike are one step. Of other steps that are alike, the last stands alone and all
+before it are one step. So the length of a story depends on how many different things happened, and not on
+how often.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
+from itertools import zip_longest
+from typing import Final, NamedTuple, Protocol
 
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.queries.past.admissions import Turn
-from ganger.queries.story.runs import Run
+from ganger.queries.story.runs import PAUSE_US, PENDING, Run
 from ganger.store.chain import StoredEvent
+
+STARTED: Final = "it started"
+ADMITTED: Final = "it was admitted"
+_DELETED: Final = "it was deleted"
+_OTHER_CAUSE: Final = "the cause changed"
+"""What can end a wait, among others."""
+
+_ENDINGS: Final = {Turn.EVICTED: "it was evicted", Turn.ENDED: "it ended"}
+_RELEASES: Final = {Turn.ADMITTED: ADMITTED, Turn.RESUMED: "it was resumed"}
+
+
+class Causes(Protocol):
+    """Finds what blocks a job at a past moment. None means that nothing does, or that it is not known."""
+
+    def cause_of(self, run: Run) -> Finding | None: ...
+
+    def cause_at(self, position: int) -> Finding | None: ...
+
+
+class Unrefused(NamedTuple):
+    """A wait without a rejection, `since` an event until another one. It `is_last` if no progress follows."""
+
+    since: StoredEvent
+    end: StoredEvent | None
+    is_last: bool
 
 
 @dataclass(eq=False)
 class Step:
-    """`runs` that are told as one, and the `repeats` of this step. Only a wait has a `stage` and an `end`."""
+    """`runs` that are told as one, and the `repeats` of this step.
+
+    Only a wait has a `stage`, an `end`, and the words for its `ending`. Other steps can have `unrefused`.
+    """
 
     key: Hashable
     runs: list[Run]
     stage: Stage | None = None
     end: StoredEvent | None = None
+    ending: str = ""
+    unrefused: list[Unrefused] = field(default_factory=list)
     repeats: list["Step"] = field(default_factory=list)
 
     @property
@@ -36,94 +72,159 @@ class Step:
         """The run whose words stand for all: those of a scheduler or a queue, if there are any."""
         return next((run for run in self.runs if run.is_refusal), self.runs[0])
 
+    @property
+    def attempts(self) -> int:
+        """How many attempts of ganger's scheduler it has, without those of its repeats."""
+        return sum(isinstance(each, ev.GroupAttempted) for run in self.runs for each in run.payloads)
 
-def steps_of(runs: Iterable[Run], cause_of: Callable[[Run], Finding | None]) -> list[Step]:
-    """The steps of a job, a group or a Pod, oldest first. `cause_of` finds what blocks it at a rejection."""
-    steps: list[Step] = []
-    wait: Step | None = None
-    pending: set[str] = set()
-    for run in runs:
-        _follow_pods(pending, run)
-        if wait is not None and _has_passed(wait.stage, run, bool(pending)):
-            wait.end, wait = run.first, None
-        if run.is_bookkeeping or (wait is not None and isinstance(run.payloads[0], ev.PodGroupAdded)):
-            continue
+
+def steps_of(
+    runs: Sequence[Run], causes: Causes, deletion: StoredEvent | None, *, is_cut: bool
+) -> list[Step]:
+    """Return the steps of one life of a job, a group or a Pod, oldest first.
+
+    `deletion` ends the life. The runs may stop in the middle of a batch if the life `is_cut`.
+    """
+    maker = _StepMaker(causes)
+    for run, following in zip_longest(runs, runs[1:]):
+        maker.add(run)
+        if run.first == deletion:
+            maker.end_wait(run.first, _DELETED)
+        elif following is not None or not is_cut:
+            maker.note_pause(run, following)
+    return _without_repetitions(maker.steps)
+
+
+class _StepMaker:
+    """Gets runs in order. `_wait` is the wait that has not ended."""
+
+    def __init__(self, causes: Causes) -> None:
+        self.steps: list[Step] = []
+        self._causes = causes
+        self._wait: Step | None = None
+        self._pods: dict[str, str | None] = {}
+        self._pending: set[str] = set()
+        self._is_empty_group = False
+
+    def add(self, run: Run) -> None:
+        steps, first = self.steps, run.payloads[0]
+        self._follow_pods(run)
+        if self._wait is not None and (ending := _ending(self._wait.stage, run, bool(self._pending))):
+            self.end_wait(run.first, ending)
+        if run.is_bookkeeping or (self._wait is not None and isinstance(first, ev.PodGroupAdded)):
+            return
         before = next((step for step in reversed(steps) if step.stage is None), None)
-        if before is not None and _follows_from(before.told, run):
-            continue
+        if before is not None and _follows_from(before, run):
+            return
         if steps and _only_announces(steps[-1], run):
             steps.pop()
-        cause = cause_of(run) if run.is_rejection and run.turn not in (Turn.EVICTED, Turn.ENDED) else None
-        if cause is None and not run.is_refusal:
+        is_held = run.is_rejection and run.turn not in (Turn.EVICTED, Turn.ENDED)
+        cause = self._causes.cause_of(run) if is_held else None
+        if cause is not None or run.is_refusal:
+            self._add_rejection(run, cause)
+        elif steps and steps[-1].stage is None and steps[-1].key == run.likeness:
+            steps[-1].runs.append(run)
+        else:
             steps.append(Step(run.likeness, [run]))
-            continue
+
+    def end_wait(self, end: StoredEvent, ending: str) -> None:
+        if self._wait is not None:
+            self._wait.end, self._wait.ending, self._wait = end, ending, None
+
+    def note_pause(self, run: Run, following: Run | None) -> None:
+        """Note an unrefused wait if the job lacks nodes or Pods, and nothing refuses it until `following`."""
+        is_last = following is None or (following.is_loss and not run.is_loss)
+        is_long = following is not None and following.first.at - run.last.at >= PAUSE_US
+        if not ((self._pending or self._is_empty_group) and (is_last or is_long) and self.steps):
+            return
+        if self._wait is not None and self._wait.attempts and isinstance(run.payloads[0], _CAN_GATE):
+            cause = self._causes.cause_at(run.last.position)
+            if cause is not None and cause.code in _GATES:
+                self.end_wait(run.first, _OTHER_CAUSE)
+                if self.steps[-1].stage is not None:
+                    self.steps.append(Step(run.likeness, [run]))
+        if self._wait is None and self.steps[-1].stage is None:
+            self.steps[-1].unrefused.append(
+                Unrefused(run.last, following.first if following else None, is_last)
+            )
+
+    def _follow_pods(self, run: Run) -> None:
+        if isinstance(run.payloads[0], ev.PodGroupAdded | ev.CompositePodGroupAdded) and run.is_of_subject:
+            self._is_empty_group = not self._pods
+        for change in run.pod_changes:
+            self._pods[change.pod], self._is_empty_group = change.stage, False
+            (self._pending.add if change.stage == PENDING else self._pending.discard)(change.pod)
+
+    def _add_rejection(self, run: Run, cause: Finding | None) -> None:
+        steps, wait = self.steps, self._wait
         key = run.likeness if cause is None else (cause.code, cause.resource)
-        if wait is not None and cause is not None and wait.key != key and _is_just_before(wait, run):
+        if wait is not None and cause is not None and wait.key != key and _is_premature(wait, run):
             steps.remove(wait)  # programs take a moment to agree on the cause
-            wait = steps[-1] if steps and steps[-1].end is wait.first else None
+            wait = self._wait = steps[-1] if steps and steps[-1].end is wait.first else None
         if wait is not None and (wait.key == key or cause is None):
             wait.runs.append(run)
-            wait.end = None
-            continue
-        if wait is not None:
-            wait.end = run.first
-        wait = Step(key, [run], Stage.SCHEDULING if cause is None else cause.stage)
-        steps.append(wait)
-    return _without_repetitions(steps)
+            wait.end, wait.ending = None, ""
+            return
+        self.end_wait(run.first, _OTHER_CAUSE)
+        self._wait = Step(key, [run], Stage.SCHEDULING if cause is None else cause.stage)
+        steps.append(self._wait)
 
 
-def _follow_pods(pending: set[str], run: Run) -> None:
-    for payload in run.payloads:
-        match payload:
-            case ev.PodAdded(node=None):
-                pending.add(payload.key)
-            case ev.PodBound() | ev.PodPlaced() | ev.PodAssumed():
-                pending.discard(payload.pod)
-            case ev.PodDeleted():
-                pending.discard(payload.key)
-            case _:
-                pass
+_CAN_GATE: Final = (ev.PodAdded, ev.PodDeleted, ev.Updated)
+_GATES: Final = ("scheduling.minimum", "scheduling.gates", "scheduling.missingGroup")
+"""The events after which a refused gang may not be tried any more, and the causes for that."""
 
 
-def _follows_from(before: Run, run: Run) -> bool:
+def _follows_from(before: Step, run: Run) -> bool:
     """Whether `run` only carries out the admission or the eviction `before` it."""
-    if before.turn is Turn.EVICTED:
-        return isinstance(run.payloads[0], ev.PodDeleted) or (run.turn is Turn.EVICTED and not run.preemptors)
-    return before.turn is Turn.ADMITTED and run.turn is Turn.RESUMED
+    told = before.told
+    if told.turn is not Turn.EVICTED:
+        return told.turn is Turn.ADMITTED and run.turn is Turn.RESUMED
+    if not isinstance(run.payloads[0], ev.PodDeleted):
+        return run.turn is Turn.EVICTED and not run.preemptors
+    victims = {pod for each in before.runs for pod in each.objects}
+    return told.change is not None or victims.issuperset(run.objects)
 
 
 def _only_announces(before: Step, run: Run) -> bool:
     """Whether `run` says better what was said just `before`: that the job is evicted, or has succeeded."""
     if run.turn is Turn.EVICTED:
-        return before.stage is not None and _is_just_before(before, run)
-    return run.turn is Turn.ENDED and not run.is_rejection and before.key == ("PodUpdated", "Succeeded")
+        return before.stage is not None and _is_premature(before, run)
+    has_succeeded = before.key == ("PodUpdated", False, "Succeeded")
+    return run.turn is Turn.ENDED and not run.is_rejection and has_succeeded
 
 
-def _is_just_before(step: Step, run: Run) -> bool:
-    return run.first.at - step.first.at < SECOND
+def _is_premature(wait: Step, run: Run) -> bool:
+    """Whether another program began `wait` just before `run`. An attempt of ganger is never left out."""
+    return run.first.at - wait.first.at < SECOND and not wait.attempts
 
 
-def _has_passed(stage: Stage | None, run: Run, has_pending: bool) -> bool:
-    """Whether `run` ends a wait at `stage`."""
+def _ending(stage: Stage | None, run: Run, has_pending: bool) -> str | None:
+    """Return how `run` ends a wait at `stage`; None if the wait goes on."""
     is_early = stage in (Stage.CONTROLLER, Stage.QUEUE)
     match run.payloads[0]:
         case ev.GroupAttempted(outcome=outcome):
-            return outcome == "scheduled"
+            return STARTED if outcome == "scheduled" else None
         case ev.PodBound() | ev.PodPlaced():
-            return stage is not Stage.STARTUP and not (has_pending and stage is Stage.SCHEDULING)
+            goes_on = stage is Stage.STARTUP or (has_pending and stage is Stage.SCHEDULING)
+            return None if goes_on else STARTED
         case ev.PodAdded():
-            return stage in (Stage.CONTROLLER, Stage.CREATION)
+            return "its Pods were created" if stage in (Stage.CONTROLLER, Stage.CREATION) else None
         case ev.PodDeleted():
-            return not (is_early or has_pending or stage is Stage.CREATION)
+            goes_on = is_early or has_pending or stage is Stage.CREATION
+            return None if goes_on else _DELETED if run.is_of_subject else "its Pods were deleted"
+        case ev.PodUpdated() if run.pod_changes and stage is Stage.SCHEDULING and not has_pending:
+            return "its Pods ended"
         case ev.PodGroupDeleted():
-            return True
+            return _DELETED if run.is_of_subject else "a group of it was deleted"
         case ev.VerdictObserved(status="True", condition=condition):
-            return is_early and condition != "DisruptionTarget"
+            return ADMITTED if is_early and condition != "DisruptionTarget" else None
         case _ if run.turn is Turn.RECOVERED:
-            return stage is Stage.STARTUP
+            return "the trouble was over" if stage is Stage.STARTUP else None
         case _:
-            is_released = is_early and run.turn in (Turn.ADMITTED, Turn.RESUMED)
-            return is_released or run.turn in (Turn.EVICTED, Turn.ENDED)
+            return (
+                None if run.turn is None else (_ENDINGS | _RELEASES if is_early else _ENDINGS).get(run.turn)
+            )
 
 
 def _without_repetitions(steps: Sequence[Step]) -> list[Step]:
@@ -132,7 +233,8 @@ def _without_repetitions(steps: Sequence[Step]) -> list[Step]:
     kept = []
     for step in steps:
         first = earliest.setdefault(step.key, step)
-        if step is first or (step is last[step.key] and not step.told.is_routine):
+        is_routine = step.told.is_routine and not any(each.is_last for each in step.unrefused)
+        if step is first or (step is last[step.key] and not is_routine):
             kept.append(step)
         else:
             first.repeats.append(step)

@@ -42,7 +42,7 @@ _MOST_GONE: Final = 100
 _MOST_MANIFESTS: Final = 1_000
 """Manifests that are read to find out which workloads own the Pods."""
 
-_DAEMON_SET: Final = "DaemonSet/"
+DAEMON_SET: Final = "DaemonSet/"
 """Its Pods come with the nodes and compete with no job."""
 
 _SCHEDULED: Final = b'"outcome":"scheduled"'
@@ -133,7 +133,7 @@ def wait_of(cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: b
     first = [
         each
         for each in _by_workload(cluster, sorted([*wait.overtakers, *gone], key=_latest_first))
-        if each.workload is None or not (each.workload == workload or each.workload.startswith(_DAEMON_SET))
+        if each.workload is None or not (each.workload == workload or each.workload.startswith(DAEMON_SET))
     ]
     return Wait(
         since=rfc3339_micro(wait.since),

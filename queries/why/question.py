@@ -192,7 +192,8 @@ def _about_deleted(past: PastCluster, kind: Kind, key: str, level: int) -> Concl
 def _last_wait(last: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
     """Why an object waited when its deletion began. If it did not wait then, how it stood at `last`."""
     cluster, record = last.cluster, record_of(last.state, kind.name, key)
-    if last.state.observed is None or not isinstance(record, Pod | Group):
+    was_never_tried = isinstance(record, Group) and last.attempt(kind, record) is None
+    if not isinstance(record, Pod | Group) or (last.state.observed is None and not was_never_tried):
         return _about_object(last, kind, key, level)
     position = before_deletion(cluster.log, kind, key, last.state.position)
     began = PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)

@@ -2,11 +2,11 @@
 
 import pytest
 
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
-from support.running.api_world import BOOK, Api
+from support.running.api_world import BOOK, GROUPS, Api
 from support.running.tokens import bearer, require_tokens
 
 HISTORY = f"{BOOK}/namespaces/default/podgroups/big/history"
@@ -53,9 +53,13 @@ def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
     ]
     _, created, first, bound = page["items"]
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
-    assert first["text"].startswith("waited 2m: attempts 1 to 3: Unschedulable: ")
-    assert "; in its way: Pods other/zz" in first["text"]
-    assert "Insufficient cpu" in first["text"]
+    assert page["summary"] == "waited 2m, and has run for 30s"
+    assert first["text"] == (
+        "waited 2m: its 120 Pods do not fit; 4 failed attempts; Pod other/zz1 had the room longest (2m); "
+        "it started after Pod other/zz1 and 1 more freed room"
+    )
+    assert "; in its way: Pods other/zz1, other/zz2, other/zz0" in first["details"]
+    assert "Insufficient cpu" in first["details"]
     then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
         assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])
@@ -100,9 +104,45 @@ def test_a_gang_that_was_preempted_twenty_times_has_a_short_story(api):
         _wait(api, 60)
     texts = [each["text"] for each in api.get(f"{HISTORY}?view=story")["items"]]
     assert len(texts) <= 10
-    assert any("18 more times" in each and "by Pod urgent-1, Pod urgent-2" in each for each in texts)
+    assert any(each.startswith("19 Pods were preempted by Pod/default/urgent-0, ") for each in texts)
     assert any(each.startswith("waited 18 times") and "18m in all" in each for each in texts)
     assert "urgent-19" in texts[-1]
+
+
+def test_a_name_that_is_used_again_begins_a_new_life(api):
+    cluster, uids = api.served.cluster, []
+    for _ in range(3):
+        cluster.apply([group("big", 2), pod("a", group="big")])
+        uids.append(api.get(f"{GROUPS}/big")["metadata"]["uid"])
+        _wait(api, 60)
+        cluster.delete([(POD, "default/a"), (POD_GROUP, "default/big")], grace=0)
+    page = api.get(f"{HISTORY}?view=story")
+    life = [
+        "created: gang, minCount 2",
+        "Pod a created; waited 1m: it has too few Pods",
+        "Pod a deleted",
+        "deleted",
+    ]
+    assert [(each["uid"], each["text"]) for each in page["items"]] == [
+        (u, text) for u in uids for text in life
+    ]
+    assert page["summary"] == "waited 1m, and never started (the last of 3 with this name)"
+    assert _pages(api, "view=story&limit=3") == page["items"]
+    assert _pages(api, "view=story&limit=3&order=newest", "before") == page["items"][::-1]
+    assert _pages(api, f"view=story&uid={uids[1]}") == page["items"][4:8]
+    assert _pages(api, f"limit=3&uid={uids[1]}") == _pages(api, "")[4:8]
+    code, _, message = api.refused("GET", f"{HISTORY}?uid=none-such")
+    assert code == 404
+    assert 'uid "none-such" not found' in message
+    assert uids[2] in message
+
+
+def test_the_etag_of_a_full_page_changes_when_a_next_page_begins(api):
+    api.served.cluster.apply([group("big", 2)])
+    tag = api.client.get(f"{HISTORY}?limit=1").headers["etag"]
+    assert api.client.get(f"{HISTORY}?limit=1", headers={"if-none-match": tag}).status_code == 304
+    api.served.cluster.apply([pod("a", group="big")])
+    assert api.get(f"{HISTORY}?limit=1", **{"if-none-match": tag})["next"] is not None
 
 
 @pytest.mark.parametrize("query", ["type=PodCreated", "order=latest", "view=tale", "before=0"])

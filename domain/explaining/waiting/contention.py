@@ -81,9 +81,9 @@ def _has_pods(state: State, group: Group) -> bool:
     return any(pod.group in leaves for pod in state.pods.values())
 
 
-def contention_of(state: State, entity: Entity) -> Contention | None:
+def contention_of(state: State, entity: Entity, *, also_if_untried: bool = False) -> Contention | None:
     """What `entity` competes for; None if something else than room holds it back, or it requests nothing."""
-    if entity.gate is not None or not (entity.rejected or state.others_decide):
+    if entity.gate is not None or not (entity.rejected or state.others_decide or also_if_untried):
         return None
     shapes = asks_of(state, entity).shapes
     disabled = state.profile_for(state.pending_of(entity)).disabled_filters

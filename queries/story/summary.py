@@ -1,0 +1,88 @@
+"""The sentence that opens a story: how long a job has waited, and how long it has run.
+
+A job runs while it has Pods on nodes, unless their containers cannot start. It waits if it does not run
+while it has pending Pods, has no Pods yet, or is in a wait of its story. All times are those of the log.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from itertools import groupby, pairwise
+from typing import Final
+
+from ganger.domain.findings.finding import Stage
+from ganger.domain.kube.ages import exact_duration
+from ganger.domain.kube.times import SECOND
+from ganger.queries.past.lives import Life
+from ganger.queries.story.runs import ON_NODE, PENDING, Run
+from ganger.queries.story.steps import Step
+
+_HELD_BACK, _CANNOT_START = "held back", "cannot start"
+
+_SEEN_LATE_US: Final = 60 * SECOND
+"""An object that is so much older than its first event was created while the log did not follow it."""
+
+
+def summary_of_life(life: Life, runs: Sequence[Run], steps: Sequence[Step], now: int) -> str:
+    """Return a sentence such as `waited 9d19h, and ran for 3m5s`. The story ends at the time `now`."""
+    waited = ran = partly = starts = 0
+    levels, is_running, is_waiting = Counter[str](), False, False
+    moments = [
+        (at, list(changes)) for at, changes in groupby(sorted(_changes(life, runs, steps)), lambda c: c[0])
+    ]
+    for (at, changes), (until, _) in pairwise([*moments, (now, [])]):
+        was_on_node = levels[ON_NODE] > 0
+        for _, name, step in changes:
+            levels[name] += step
+        starts += not was_on_node and any(each[1:] == (ON_NODE, 1) for each in changes)
+        is_running = levels[ON_NODE] > 0 and not levels[_CANNOT_START]
+        is_waiting = not is_running and any(levels[each] for each in (PENDING, _HELD_BACK, _CANNOT_START))
+        length = max(until - at, 0)
+        waited += length * is_waiting
+        ran += length * is_running
+        partly += length * (is_running and levels[PENDING] > 0)
+    late = life.events[0].at - (life.created or life.events[0].at)
+    if late >= _SEEN_LATE_US and waited + ran < SECOND:
+        return "waits" if is_waiting else "runs" if is_running else "neither waits nor runs"
+    text = _sentence(waited, ran, starts, is_running=is_running, is_waiting=is_waiting)
+    if partly >= _SEEN_LATE_US:
+        text += f", {'' if partly == ran else f'{exact_duration(partly)} of it '}with some Pods pending"
+    if late >= _SEEN_LATE_US:
+        text = text.removeprefix("started at once, and ")
+        return f"{text}; the log lacks its first {exact_duration(late)}"
+    return text
+
+
+def _sentence(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
+    wait, run = exact_duration(waited), exact_duration(ran)
+    if not (starts and (ran or is_running or not is_waiting)):
+        if is_waiting:
+            return f"has waited {wait}" if waited >= SECOND else "waits"
+        return f"waited {wait}, and never started" if waited >= SECOND else "never started"
+    length = f"for {run}" if starts == 1 else f"{starts} times, for {run} in all"
+    if is_waiting:
+        return f"ran {length}, and waits again; it has waited {wait} in all"
+    first = f"waited {wait}" if waited >= SECOND else "started at once"
+    return f"{first}, and {'has run' if is_running else 'ran'} {length}"
+
+
+def _changes(life: Life, runs: Sequence[Run], steps: Sequence[Step]) -> Iterator[tuple[int, str, int]]:
+    """Yield the times at which the number of Pods of a stage, or of waits, goes up or down by one."""
+    stages: dict[str, str | None] = {}
+    pods = sorted(change for run in runs for change in run.pod_changes)
+    for _, at, pod, stage in pods:
+        for name, step in ((stages.get(pod), -1), (stage, 1)):
+            if name is not None and stages.get(pod) != stage:
+                yield at, name, step
+        stages[pod] = stage
+    if pods:
+        yield from ((life.events[0].at, _HELD_BACK, 1), (pods[0][1], _HELD_BACK, -1))
+    for each in (one for step in steps for one in (step, *step.repeats)):
+        periods = [(one.since.at, one.end, _HELD_BACK) for one in each.unrefused]
+        if each.stage is not None:
+            periods.append(
+                (each.first.at, each.end, _CANNOT_START if each.stage is Stage.STARTUP else _HELD_BACK)
+            )
+        for since, end, name in periods:
+            yield since, name, 1
+            if end is not None:
+                yield end.at, name, -1

@@ -1,0 +1,242 @@
+"""The story of a gang in a simulated cluster: its waits, its gates, and its counts."""
+
+import re
+from collections import Counter
+from contextlib import closing
+
+import msgspec
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from ganger.domain.errors import GangerError
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.ages import exact_duration
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.queries.story.excerpt import Excerpt
+from ganger.queries.story.story import story_of
+from ganger.queries.why.question import why
+from ganger.store.engine import open_store
+from ganger.testing.manifests import leaf
+from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.cluster import Cluster
+from ganger.worker.loop import Worker
+from support.objects.build import composite, group, node, pod
+
+GANG = "PodGroup/default/g"
+HIGH = {
+    "apiVersion": "scheduling.k8s.io/v1",
+    "kind": "PriorityClass",
+    "metadata": {"name": "high"},
+    "value": 9,
+}
+
+
+class World:
+    def __init__(self, store):
+        self.clock = VirtualClock(START)
+        self.cluster = Cluster.open(store, "default", clock=self.clock)
+
+    def apply(self, *manifests, wait=0):
+        self.cluster.apply(list(manifests))
+        self.wait(wait)
+
+    def delete(self, kind, *names, wait=0):
+        self.cluster.delete([(kind, f"default/{name}") for name in names], grace=0)
+        self.wait(wait)
+
+    def wait(self, seconds):
+        Worker(self.cluster).advance(self.clock, self.clock.now() + seconds * SECOND)
+
+    def story(self, subject=GANG):
+        return story_of(Excerpt(self.cluster, Ref.of(subject)))
+
+    def texts(self, subject=GANG):
+        story = self.story(subject)
+        return [story.summary, *(each.text for each in story.items)]
+
+
+@pytest.fixture
+def world(sqlite_store):
+    return World(sqlite_store)
+
+
+def member(name, **spec):
+    return pod(name, cpu="1", group="g", **spec)
+
+
+def test_each_phase_of_a_life_has_one_row(world):
+    world.apply(node("n", cpu="1"), group("g", 3), wait=30)
+    for name in "abc":
+        world.apply(member(name), wait=60)
+    world.apply(node("m", cpu="2"), wait=200)
+    for name in "abc":
+        world.delete(POD, name, wait=3)
+    assert world.texts() == [
+        "waited 3m30s, and ran for 3m26s",
+        "created: gang, minCount 3; waited 30s: it has no Pods",
+        "3 Pods were created (over 2m); waited 2m: it has too few Pods",
+        "waited 1m: its 3 Pods do not fit; 1 failed attempt; it started after Node m was added",
+        "3 Pods were bound to m, n",
+        "3 Pods were deleted (over 6s)",
+    ]
+
+
+def test_a_wait_has_the_jobs_that_came_and_went_in_its_middle(world):
+    world.apply(node("n", cpu="2"), pod("old", cpu="1"), wait=10)
+    world.apply(group("g", 2), member("a"), member("b"), wait=100)
+    world.apply(pod("long", cpu="1"), wait=50)
+    world.delete(POD, "old", wait=900)
+    world.apply(pod("last", cpu="1"), wait=50)
+    world.delete(POD, "long", wait=50)
+    world.delete(POD, "last", wait=30)
+    assert world.texts()[3] == (
+        "waited 19m10s: its 2 Pods do not fit; 3 failed attempts; 2 later jobs started first; "
+        "Pod long had the room longest (16m40s); it started after Pod last freed room"
+    )
+
+
+@pytest.mark.parametrize("seconds", [0, 300])
+def test_a_gang_that_never_had_its_quorum_says_so_after_its_deletion(world, seconds):
+    world.apply(node("n"), group("g", 2), member("a"), wait=seconds)
+    world.delete(POD, "a")
+    world.delete(POD_GROUP, "g", wait=5)
+    (gated,) = (each for each in world.story().items if each.findings)
+    answer = why(world.cluster, POD_GROUP, "default/g")
+    assert gated.findings[0].text == answer.findings[0].text == "it has too few Pods: 1 of 2 members exist"
+
+
+def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
+    world.apply(node("n", cpu="1"), group("g", 2), member("a"), member("b"), wait=100)
+    world.delete(POD, "b", wait=500)
+    assert world.texts()[3:] == [
+        "waited 1m40s: its 2 Pods do not fit; 1 failed attempt; then the cause changed",
+        "Pod b deleted; has waited 8m20s: it has too few Pods",
+    ]
+
+
+def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
+    world.apply(node("n"), member("a", schedulingGates=[{"name": "example.com/hold"}]), wait=20)
+    world.apply(group("g", 1), wait=60)
+    world.apply(member("a"), wait=5)
+    assert world.texts()[:3] == [
+        "waited 1m20s, and has run for 5s",
+        "Pod a created; waited 20s: it has scheduling gates",
+        "created: gang, minCount 1; waited 1m: its Pod has scheduling gates",
+    ]
+
+
+def test_a_composite_has_the_groups_and_pods_below_it(world):
+    world.apply(node("n"), composite("top", 2), *leaf("x", 2, [1, 1], parent="top"), wait=60)
+    world.apply(*leaf("y", 1, [1], parent="top"), *leaf("stranger", 1, [1]), wait=5)
+    assert world.texts("CompositePodGroup/default/top") == [
+        "waited 1m, and has run for 5s",
+        "created",
+        "2 PodGroups were created (over 1m)",
+        "3 Pods were created (over 1m); waited 1m: it has too few Pods",
+        "3 Pods were bound to n",
+    ]
+
+
+def test_a_deleted_composite_says_which_quorum_it_lacked(world):
+    world.apply(node("n"), composite("top", 2), *leaf("x", 1, [1], parent="top"), wait=60)
+    before = why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text
+    for kind, name in ((POD, "x-0"), (POD_GROUP, "x"), (COMPOSITE_POD_GROUP, "top")):
+        world.delete(kind, name)
+    assert "it needs 2" in before
+    assert why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text == before
+
+
+MEMBERS, RIVALS = st.sampled_from("abc"), st.sampled_from(["r1", "r2", "r3"])
+ACTIONS = st.one_of(
+    st.lists(MEMBERS, min_size=1, unique=True).map(lambda names: ("apply", *map(member, names))),
+    st.lists(MEMBERS, min_size=1, unique=True).map(lambda names: ("delete", POD, *names)),
+    RIVALS.map(lambda name: ("apply", pod(name, cpu="1"))),
+    RIVALS.map(lambda name: ("apply", pod(name, cpu="1", priorityClassName="high"))),
+    RIVALS.map(lambda name: ("delete", POD, name)),
+    st.integers(1, 3).map(lambda count: ("apply", group("g", count))),
+    st.sampled_from([("delete", POD_GROUP, "g"), ("apply", node("m", cpu="1"))]),
+)
+
+
+@given(st.lists(st.tuples(ACTIONS, st.sampled_from([0, 1, 45])), min_size=8, max_size=25))
+def test_each_count_in_a_story_is_that_of_its_events(tmp_path_factory, actions):
+    with closing(open_store(str(tmp_path_factory.mktemp("story") / "s.db"), create=True)) as store:
+        world = World(store)
+        world.apply(HIGH, node("n", cpu="2"), pod("r1", cpu="1"), wait=1)
+        world.apply(group("g", 2), member("a"), member("b"), wait=1)
+        for (verb, *arguments), seconds in actions:
+            position = world.cluster.position
+            try:
+                getattr(world, verb)(*arguments, wait=seconds)
+            except GangerError:
+                assert world.cluster.position == position  # such as a Pod that does not exist
+        log = [world.cluster.event(each + 1) for each in range(world.cluster.position)]
+        story, now = world.story(), world.clock.now()
+    own = [each for each in log if GANG in ev.subjects(each.payload)]
+    _check_pod_counts(story.items, own)
+    _check_waits(story.items, own, log)
+    uids = [
+        msgspec.json.decode(e.payload.object)["metadata"]["uid"]
+        for e in own
+        if isinstance(e.payload, ev.PodGroupAdded)
+    ]
+    assert [each.uid for each in story.items if each.type == "PodGroupAdded"] == uids
+    if len({each.uid for each in story.items}) == 1 and (ran := _time_on_nodes(own, now)):
+        assert re.search(f"for {exact_duration(ran)}\\b", story.summary)
+
+
+def _check_pod_counts(items, own):
+    logged = Counter(type(each.payload).__name__ for each in own)
+    for name in ("PodAdded", "PodBound", "PodEvicted", "PodDeleted"):
+        rows = [each for each in items if each.type == name]
+        for row in rows:
+            number = re.match(r"(\d+) Pods", row.text)
+            assert row.count == (int(number[1]) if number else 1), row.text
+            assert "more time" not in row.text
+        missing = logged[name] - sum(each.count for each in rows)
+        assert 0 <= missing <= (logged["PodEvicted"] if name == "PodDeleted" else 0)
+
+
+def _check_waits(items, own, log):
+    failed = [e for e in own if isinstance(e.payload, ev.GroupAttempted) and e.payload.outcome != "scheduled"]
+    rows = [each for each in items if each.type == "GroupAttempted"]
+    assert [_number(r"(\d+) failed attempt", each.text) for each in rows] == [each.count for each in rows]
+    assert sum(each.count for each in rows) == len(failed)
+    for row in rows:
+        ends = (e for e in own if e.position > row.position and isinstance(e.payload, ev.PodBound))
+        if "it started" not in row.text or "had the room" not in row.text:
+            continue
+        begin, end = log[row.position - 1], next(ends)
+        if any(
+            isinstance(e.payload, ev.PodBound | ev.PodDeleted | ev.Deleted)
+            for e in own
+            if e.position < end.position
+        ):
+            continue  # it has waited since a later creation
+        created = {e.payload.key: e.at for e in log[: begin.position] if isinstance(e.payload, ev.PodAdded)}
+        later = set()
+        for event in log[begin.position : end.position - 1]:
+            if isinstance(event.payload, ev.PodAdded):
+                created[event.payload.key] = event.at
+            elif isinstance(event.payload, ev.PodBound) and created[event.payload.pod] > own[0].at:
+                later.add(event.payload.uid)
+        assert _number(r"(\d+) later job", row.text) == len(later), row.text
+        assert end.at == begin.at or row.text.startswith(f"waited {exact_duration(end.at - begin.at)}:")
+
+
+def _number(pattern, text):
+    return int(found[1]) if (found := re.search(pattern, text)) else 0
+
+
+def _time_on_nodes(own, now):
+    on_nodes, total = set(), 0
+    for event, until in zip(own, [*(each.at for each in own[1:]), now], strict=True):
+        if isinstance(event.payload, ev.PodBound):
+            on_nodes.add(event.payload.pod)
+        elif isinstance(event.payload, ev.PodDeleted):
+            on_nodes.discard(event.payload.key)
+        total += (until - event.at) * bool(on_nodes)
+    return total
