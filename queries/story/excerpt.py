@@ -110,11 +110,8 @@ class Excerpt:
 
     @cached_property
     def end_time(self) -> int:
-        """The time of its end. Of a real cluster, the log tells nothing after its last event."""
-        if self.until is not None:
-            return self.until.at
-        at = self.cluster.log.head().at
-        return at if self.cluster.state.observed is not None else max(at, self.cluster.clock.now())
+        """The time of its end. Without `until` that of the log's last event, so that no clock is read."""
+        return self.cluster.log.head().at if self.until is None else self.until.at
 
     @cached_property
     def begins_after(self) -> int:

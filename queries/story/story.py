@@ -129,7 +129,9 @@ class _Past:
             self._causes, self._moments, kind = {}, set(), excerpt.ref.kind
             runs = runs_of(excerpt.cluster, events, excerpt.ref.subject)
             if known_kind(kind) is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
-                is_cut = excerpt.until is not None and excerpt.until.at == events[-1].at
+                is_cut = (
+                    excerpt.last == events[-1].position and excerpt.last < excerpt.cluster.log.head().position
+                )
                 steps = steps_of(runs, self, life.deletion, is_cut=is_cut)
             else:
                 steps = [Step(None, [run]) for run in runs]
@@ -269,7 +271,11 @@ def _wait_text(waits: list[Step], cause: str, rivals: Rivals, now: int, audience
 
 
 def _waited(length: int, *, has_ended: bool) -> str:
-    return f"{'waited' if has_ended else 'has waited'} {exact_duration(length)}" if length >= SECOND else ""
+    return (
+        f"{'waited' if has_ended else 'has waited at least'} {exact_duration(length)}"
+        if length >= SECOND
+        else ""
+    )
 
 
 def _joined(words: str, clauses: list[str]) -> str:

@@ -56,12 +56,15 @@ def _sentence(waited: int, ran: int, starts: int, *, is_running: bool, is_waitin
     wait, run = exact_duration(waited), exact_duration(ran)
     if not (starts and (ran or is_running or not is_waiting)):
         if is_waiting:
-            return f"has waited {wait}" if waited >= SECOND else "waits"
+            return f"has waited at least {wait}" if waited >= SECOND else "waits"
         return f"waited {wait}, and never started" if waited >= SECOND else "never started"
+    first = f"waited {wait}" if waited >= SECOND else "started at once"
+    if is_running and ran < SECOND:
+        return f"{first}, and runs"
+    run = f"at least {run}" if is_running else run
     length = f"for {run}" if starts == 1 else f"{starts} times, for {run} in all"
     if is_waiting:
-        return f"ran {length}, and waits again; it has waited {wait} in all"
-    first = f"waited {wait}" if waited >= SECOND else "started at once"
+        return f"ran {length}, and waits again; it has waited at least {wait} in all"
     return f"{first}, and {'has run' if is_running else 'ran'} {length}"
 
 

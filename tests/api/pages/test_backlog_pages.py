@@ -221,7 +221,7 @@ def test_no_page_calls_a_workload_podgroup(backlog: Api) -> None:
         )
         assert not re.findall(r".{,60}PodGroup.{,40}", text), path
     told = backlog.get(f"{BOOK}/namespaces/n04/jobs/train/history?view=story")["items"]
-    assert "says of Workload job-train" in " ".join(each["text"] for each in told)
+    assert "says of Workload job-train" in " ".join(each.get("details", "") for each in told)
 
 
 def test_the_jobs_of_a_queue_come_in_pages(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -51,6 +51,7 @@ class World:
         Worker(self.cluster).advance(self.clock, self.clock.now() + seconds * SECOND)
 
     def story(self, subject=GANG):
+        self.apply(node("elsewhere", cpu="0"))  # a story ends with the last event of the log
         return story_of(Excerpt(self.cluster, Ref.of(subject)))
 
     def texts(self, subject=GANG):
@@ -113,7 +114,7 @@ def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
     world.delete(POD, "b", wait=500)
     assert world.texts()[3:] == [
         "waited 1m40s: its 2 Pods do not fit; 1 failed attempt; then the cause changed",
-        "Pod b deleted; has waited 8m20s: it has too few Pods",
+        "Pod b deleted; has waited at least 8m20s: it has too few Pods",
     ]
 
 
@@ -122,7 +123,7 @@ def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
     world.apply(group("g", 1), wait=60)
     world.apply(member("a"), wait=5)
     assert world.texts()[:3] == [
-        "waited 1m20s, and has run for 5s",
+        "waited 1m20s, and has run for at least 5s",
         "Pod a created; waited 20s: it has scheduling gates",
         "created: gang, minCount 1; waited 1m: its Pod has scheduling gates",
     ]
@@ -132,7 +133,7 @@ def test_a_composite_has_the_groups_and_pods_below_it(world):
     world.apply(node("n"), composite("top", 2), *leaf("x", 2, [1, 1], parent="top"), wait=60)
     world.apply(*leaf("y", 1, [1], parent="top"), *leaf("stranger", 1, [1]), wait=5)
     assert world.texts("CompositePodGroup/default/top") == [
-        "waited 1m, and has run for 5s",
+        "waited 1m, and has run for at least 5s",
         "created",
         "2 PodGroups were created (over 1m)",
         "3 Pods were created (over 1m); waited 1m: it has too few Pods",
@@ -173,8 +174,8 @@ def test_each_count_in_a_story_is_that_of_its_events(tmp_path_factory, actions):
                 getattr(world, verb)(*arguments, wait=seconds)
             except GangerError:
                 assert world.cluster.position == position  # such as a Pod that does not exist
-        log = [world.cluster.event(each + 1) for each in range(world.cluster.position)]
         story, now = world.story(), world.clock.now()
+        log = [world.cluster.event(each + 1) for each in range(world.cluster.position)]
     own = [each for each in log if GANG in ev.subjects(each.payload)]
     _check_pod_counts(story.items, own)
     _check_waits(story.items, own, log)
@@ -185,7 +186,7 @@ def test_each_count_in_a_story_is_that_of_its_events(tmp_path_factory, actions):
     ]
     assert [each.uid for each in story.items if each.type == "PodGroupAdded"] == uids
     if len({each.uid for each in story.items}) == 1 and (ran := _time_on_nodes(own, now)):
-        assert re.search(f"for {exact_duration(ran)}\\b", story.summary)
+        assert re.search(f"for (at least )?{exact_duration(ran)}\\b", story.summary)
 
 
 def _check_pod_counts(items, own):
