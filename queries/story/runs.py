@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Final, NamedTuple
 
-from ganger.domain.explaining.event_summaries import finding_in, result_of, summary_of
+from ganger.domain.explaining.event_summaries import OUTCOMES, finding_in, result_of, summary_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, so_many
@@ -119,6 +119,13 @@ class Run:
     def is_refusal(self) -> bool:
         """Whether it is the rejection by a scheduler or a queue."""
         return self.is_rejection and isinstance(self.payloads[0], ev.GroupAttempted | ev.VerdictObserved)
+
+    @property
+    def verdict(self) -> str:
+        """A scheduler's word for its refusal, such as `Unschedulable`; empty for other events."""
+        if isinstance(first := self.payloads[0], ev.GroupAttempted):
+            return OUTCOMES.get(first.outcome, "")
+        return first.reason if isinstance(first, ev.VerdictObserved) else ""
 
     @property
     def turn(self) -> Turn | None:

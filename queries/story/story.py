@@ -217,7 +217,7 @@ def _item(
         on_rivals(rivals)
         details = _joined(words, [audience.text(each) for each in rivals.names()])
         if cause is not None and cause.summary and (step.attempts or len(words) > _LONGEST_QUOTE):
-            words = audience.text(cause.summary)
+            words = ": ".join(filter(None, (told.verdict, audience.text(cause.summary))))
         text = _wait_text(times, words, rivals, past.excerpt.end_time, audience)
     else:
         text = words + _repetitions(told, runs, audience)

@@ -55,10 +55,10 @@ def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
     assert (created["text"], bound["text"]) == ("120 Pods were created", "120 Pods were bound to n1")
     assert page["summary"] == "waited 2m, and runs"
     assert first["text"] == (
-        "waited 2m: its 120 Pods do not fit; 4 failed attempts; 2 later jobs started first; "
+        "waited 2m: Unschedulable: its 120 Pods do not fit; 4 failed attempts; 2 later jobs started first; "
         "Pod other/zz1 had the room longest (2m); it started after Pod other/zz1 and 1 more freed room"
     )
-    assert "; in its way: Pods other/zz1, other/zz2, other/zz0" in first["details"]
+    assert "; in its way: Pods other/zz1, other/zz2; overtaken by Pod other/zz0" in first["details"]
     assert "Insufficient cpu" in first["details"]
     then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):

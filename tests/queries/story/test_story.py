@@ -79,7 +79,8 @@ def test_each_phase_of_a_life_has_one_row(world):
         "waited 3m30s, and ran for 3m26s",
         "created: gang, minCount 3; waited 30s: it has no Pods",
         "3 Pods were created (over 2m); waited 2m: it has too few Pods",
-        "waited 1m: its 3 Pods do not fit; 1 failed attempt; it started after Node m was added",
+        "waited 1m: Unschedulable: its 3 Pods do not fit; 1 failed attempt; "
+        "it started after Node m was added",
         "3 Pods were bound to m, n",
         "3 Pods were deleted (over 6s)",
     ]
@@ -94,7 +95,7 @@ def test_a_wait_has_the_jobs_that_came_and_went_in_its_middle(world):
     world.delete(POD, "long", wait=50)
     world.delete(POD, "last", wait=30)
     assert world.texts()[3] == (
-        "waited 19m10s: its 2 Pods do not fit; 3 failed attempts; 2 later jobs started first; "
+        "waited 19m10s: Unschedulable: its 2 Pods do not fit; 3 failed attempts; 2 later jobs started first; "
         "Pod long had the room longest (16m40s); it started after Pod last freed room"
     )
 
@@ -113,7 +114,7 @@ def test_a_refused_gang_that_loses_a_pod_waits_for_another_cause(world):
     world.apply(node("n", cpu="1"), group("g", 2), member("a"), member("b"), wait=100)
     world.delete(POD, "b", wait=500)
     assert world.texts()[3:] == [
-        "waited 1m40s: its 2 Pods do not fit; 1 failed attempt; then the cause changed",
+        "waited 1m40s: Unschedulable: its 2 Pods do not fit; 1 failed attempt; then the cause changed",
         "Pod b deleted; has waited at least 8m20s: it has too few Pods",
     ]
 
