@@ -85,12 +85,13 @@ def steps_of(
 
     `deletion` ends the life. The runs may stop in the middle of a batch if the life `is_cut`.
     """
-    maker = _StepMaker(causes)
+    maker, has_ended = _StepMaker(causes), False
     for run, following in zip_longest(runs, runs[1:]):
-        maker.add(run)
         if run.first == deletion:
             maker.end_wait(run.first, _DELETED)
-        elif following is not None or not is_cut:
+        maker.add(run)
+        has_ended |= run.first == deletion or run.turn is Turn.ENDED
+        if not has_ended and (following is not None or not is_cut):
             maker.note_pause(run, following)
     return _without_repetitions(maker.steps)
 
@@ -117,7 +118,9 @@ class _StepMaker:
         if before is not None and _follows_from(before, run):
             return
         if steps and _only_announces(steps[-1], run):
-            steps.pop()
+            announcement = steps.pop()
+            if steps and steps[-1].end is announcement.first and run.turn is not None:
+                steps[-1].ending = _ENDINGS[run.turn]
         is_held = run.is_rejection and run.turn not in (Turn.EVICTED, Turn.ENDED)
         cause = self._causes.cause_of(run) if is_held else None
         if cause is not None or run.is_refusal:

@@ -103,7 +103,9 @@ def _summary(past: "_Past") -> str | None:
     lives, kind = past.excerpt.lives, past.excerpt.ref.kind
     if not lives or not (known_kind(kind) is None or kind in SCHEDULED_KINDS):
         return None
-    text = summary_of_life(lives[-1], *past.steps_of(lives[-1], 0), past.excerpt.end_time)
+    text = summary_of_life(
+        lives[-1], *past.steps_of(lives[-1], 0), past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS
+    )
     return text if len(lives) == 1 else f"{text} (the last of {len(lives)} with this name)"
 
 

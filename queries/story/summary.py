@@ -1,7 +1,8 @@
 """The sentence that opens a story: how long a job has waited, and how long it has run.
 
-A job runs while it has Pods on nodes, unless their containers cannot start. It waits if it does not run
-while it has pending Pods, has no Pods yet, or is in a wait of its story. All times are those of the log.
+A gang runs while it has Pods on nodes. Another job runs only while none of its Pods is pending, as in a
+report. Neither runs while containers cannot start. It waits if it does not run while it has pending Pods, has
+no Pods yet, or is in a wait of its story. All times are those of the log.
 """
 
 from collections import Counter
@@ -18,11 +19,13 @@ from ganger.queries.story.steps import Step
 
 _HELD_BACK, _CANNOT_START = "held back", "cannot start"
 
-_SEEN_LATE_US: Final = 60 * SECOND
+_SEEN_LATE_US: Final = 5 * SECOND
 """An object that is so much older than its first event was created while the log did not follow it."""
 
 
-def summary_of_life(life: Life, runs: Sequence[Run], steps: Sequence[Step], now: int) -> str:
+def summary_of_life(
+    life: Life, runs: Sequence[Run], steps: Sequence[Step], now: int, *, is_gang: bool
+) -> str:
     """Return a sentence such as `waited 9d19h, and ran for 3m5s`. The story ends at the time `now`."""
     waited = ran = partly = starts = 0
     levels, is_running, is_waiting = Counter[str](), False, False
@@ -30,22 +33,24 @@ def summary_of_life(life: Life, runs: Sequence[Run], steps: Sequence[Step], now:
         (at, list(changes)) for at, changes in groupby(sorted(_changes(life, runs, steps)), lambda c: c[0])
     ]
     for (at, changes), (until, _) in pairwise([*moments, (now, [])]):
-        was_on_node = levels[ON_NODE] > 0
         for _, name, step in changes:
             levels[name] += step
-        starts += not was_on_node and any(each[1:] == (ON_NODE, 1) for each in changes)
-        is_running = levels[ON_NODE] > 0 and not levels[_CANNOT_START]
+        was_running, is_partly_placed = is_running, levels[ON_NODE] > 0 and levels[PENDING] > 0
+        is_running = levels[ON_NODE] > 0 and not levels[_CANNOT_START] and (is_gang or not is_partly_placed)
+        starts += is_running and not was_running
         is_waiting = not is_running and any(levels[each] for each in (PENDING, _HELD_BACK, _CANNOT_START))
         length = max(until - at, 0)
         waited += length * is_waiting
         ran += length * is_running
-        partly += length * (is_running and levels[PENDING] > 0)
+        partly += length * is_partly_placed
     late = life.events[0].at - (life.created or life.events[0].at)
     if late >= _SEEN_LATE_US and waited + ran < SECOND:
         return "waits" if is_waiting else "runs" if is_running else "neither waits nor runs"
+    was_bound = any(each.stage == ON_NODE for run in runs for each in run.pod_changes)
+    starts = starts or (was_bound and not (partly or is_waiting))
     text = _sentence(waited, ran, starts, is_running=is_running, is_waiting=is_waiting)
-    if partly >= _SEEN_LATE_US:
-        text += f", {'' if partly == ran else f'{exact_duration(partly)} of it '}with some Pods pending"
+    if partly >= max(SECOND, (waited + ran) // 10):
+        text += f"; for {exact_duration(partly)}, only some of its Pods had nodes"
     if late >= _SEEN_LATE_US:
         text = text.removeprefix("started at once, and ")
         return f"{text}; the log lacks its first {exact_duration(late)}"
@@ -54,7 +59,7 @@ def summary_of_life(life: Life, runs: Sequence[Run], steps: Sequence[Step], now:
 
 def _sentence(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
     wait, run = exact_duration(waited), exact_duration(ran)
-    if not (starts and (ran or is_running or not is_waiting)):
+    if not starts:
         if is_waiting:
             return f"has waited at least {wait}" if waited >= SECOND else "waits"
         return f"waited {wait}, and never started" if waited >= SECOND else "never started"

@@ -79,8 +79,10 @@ def test_each_phase_of_a_life_has_one_row(world):
         "waited 3m30s, and ran for 3m26s",
         "created: gang, minCount 3; waited 30s: it has no Pods",
         "3 Pods were created (over 2m); waited 2m: it has too few Pods",
-        "waited 1m: Unschedulable: its 3 Pods do not fit; 1 failed attempt; "
-        "it started after Node m was added",
+        (
+            "waited 1m: Unschedulable: its 3 Pods do not fit; 1 failed attempt; "
+            "it started after Node m was added"
+        ),
         "3 Pods were bound to m, n",
         "3 Pods were deleted (over 6s)",
     ]
