@@ -1,8 +1,8 @@
 """A stateful Hypothesis test: change a cluster in any order, and check its log after each step.
 
-`ClusterMachine` checks that the log folds to the running State, that nothing waits which could start, and
-that each decision is the same when it is made again, also in other processes. Copy this file, and add rules,
-invariants and a `configuration` of your own.
+`ClusterMachine` checks the rules of scheduling, such as whole gangs, gates and the order of the queue. It
+also checks that the log folds to the running State, and that each decision is the same when it is made again,
+also in other processes. Copy this file, and add rules, invariants and a `configuration` of your own.
 """
 
 from contextlib import closing

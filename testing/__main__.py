@@ -20,6 +20,7 @@ from ganger.testing.own_plugins import OwnPlugin, install_all
 from ganger.testing.plugins import plugin_difference
 from ganger.testing.policy import policy_difference
 from ganger.testing.processes import HASH_SEEDS, Processes
+from ganger.testing.rules import RuleCheck
 
 
 def main() -> int:
@@ -65,6 +66,7 @@ def _first_difference(options: argparse.Namespace) -> Difference | None:
         "fork": lambda: fork_difference(log),
         "replay": lambda: replay_difference(log),
         "snapshot": lambda: snapshot_difference(log),
+        "rules": lambda: None if log.beginning() else RuleCheck().follow(events_of(log)),
         "policy": lambda: policy_difference(first_state(log), events_of(log)),
         "processes": in_processes,
         "plugin": of_plugins,

@@ -16,7 +16,7 @@ from ganger.domain.state.state import State
 _WIDEST: Final = 300
 MISSING: Final = "(missing)"
 
-Check: TypeAlias = Literal["fold", "fork", "replay", "snapshot", "policy", "processes", "plugin"]
+Check: TypeAlias = Literal["fold", "fork", "replay", "snapshot", "rules", "policy", "processes", "plugin"]
 
 
 class Unequal(NamedTuple):
@@ -25,6 +25,14 @@ class Unequal(NamedTuple):
     field: str
     first: Any
     second: Any
+
+
+class BrokenRule(Exception):
+    """A log breaks a rule: `field` has the value `found`, and the rule allows only `allowed`."""
+
+    def __init__(self, what: str, field: str, found: object, allowed: object) -> None:
+        super().__init__(what)
+        self.unequal = Unequal(field, found, allowed)
 
 
 class Difference(NamedTuple):
@@ -58,9 +66,34 @@ def _shortened(value: object) -> str:
 
 
 def between_states(first: State, second: State) -> Unequal:
-    """The first field in which two States differ whose snapshots are not equal."""
-    found = first_unequal(encoded_parts(first), encoded_parts(second))
+    """The first field in which two States differ whose snapshots or records are not equal."""
+    if encode_state(first) == encode_state(second):
+        found = first_unequal(
+            *(
+                {name: dict(sorted(each.items())) for name, each in snapshot_records(state).items()}
+                for state in (first, second)
+            )
+        )
+    else:
+        found = first_unequal(encoded_parts(first), encoded_parts(second))
     return found or Unequal("(the snapshot)", encode_state(first), encode_state(second))
+
+
+def snapshot_records(state: State) -> dict[str, dict[str, Any]]:
+    """Return what a snapshot must restore. Its bytes cannot show a field that the encoder leaves out."""
+    return {
+        "pods": state.pods,
+        "groups": state.groups,
+        "composites": state.composites,
+        "node_records": state.node_records,
+        "absent": state.absent,
+        "priority_classes": state.priority_classes,
+        "budgets": state.budgets,
+        "entities": state.queue.entities,
+        "vacancies": state.gpu.vacancies,
+        "holds": state.gpu.holds,
+        "turns": state.gpu.turns,
+    }
 
 
 def first_unequal(first: object, second: object) -> Unequal | None:

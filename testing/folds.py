@@ -9,7 +9,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import Source
-from ganger.testing.differences import Difference, between_states, first_unequal, picture_of
+from ganger.testing.differences import Difference, between_states, first_unequal, picture_of, snapshot_records
 from ganger.testing.lines import events_of, first_state
 
 PIECES: Final = (1, 7, 60)
@@ -46,15 +46,19 @@ def fold_difference(source: Source, pieces: Sequence[int] = PIECES) -> Differenc
     ]
     states = [first_state(source) for _ in ways]
     for count, event in enumerate(events, 1):
-        expected = encode_state(fold(reference, (event,)))
+        expected = _contents(fold(reference, (event,)))
         for index, way in enumerate(ways):
             if count % way.size == 0 or count == len(events):
                 start = (count - 1) // way.size * way.size
                 states[index] = way.fold(states[index], events[start:count])
-                if encode_state(states[index]) != expected:
+                if _contents(states[index]) != expected:
                     pair = _earliest(source, way, events[:count], start) or (reference, states[index])
                     return _between(way, *pair, pieces)
     return None
+
+
+def _contents(state: State) -> object:
+    return encode_state(state), snapshot_records(state)
 
 
 def _through_snapshot(state: State) -> State:
@@ -69,7 +73,7 @@ def _earliest(source: Source, way: _Way, events: Sequence[Event], equal: int) ->
         return reference, other
 
     def differ(pair: tuple[State, State]) -> bool:
-        return encode_state(pair[0]) != encode_state(pair[1])
+        return _contents(pair[0]) != _contents(pair[1])
 
     count = bisect_left(range(len(events)), True, lo=equal + 1, key=lambda each: differ(both(each)))
     return pair if count < len(events) and differ(pair := both(count)) else None

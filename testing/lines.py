@@ -56,9 +56,9 @@ def events_of(source: Source) -> list[ev.Event]:
     return [CURRENT.event(each.type, each.line) for each in source.events()]
 
 
-def manifest_in(event: ev.Event) -> Manifest:
+def manifest_in(event: ev.Event, field: str = "object") -> Manifest:
     """Empty if the event has none."""
-    found = getattr(event.payload, "object", None)
+    found = getattr(event.payload, field, None)
     return msgspec.json.decode(found, type=Manifest) if isinstance(found, msgspec.Raw) else {}
 
 

@@ -1,26 +1,33 @@
 """A state machine for store, reducer and worker: a cluster is changed in any order.
 
-After every step the log must fold to the running State. Its batches must be complete, its hash chain must be
-correct, and no entity may wait that could start. In the end the log must pass `assert_deterministic`, which
-makes each decision again, and the promises of the policy `gpu` must hold for each of its decisions.
+After every step the log must keep the rules of scheduling (`rules.py`), and fold to the running State. Its
+batches must be complete, its hash chain must be correct, and no entity may wait that could start. In the end
+the log must pass `assert_deterministic`, which makes each decision again, and the promises of the policy
+`gpu` must hold for each of its decisions.
+
+A run that has failed skips its remaining steps, and raises its first error at its end. So what a run draws
+never depends on its outcome. Otherwise a fault that shows only now and then would make Hypothesis report that
+the runs draw differently, and drop the error.
 """
 
 import sys
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial, wraps
 from itertools import count
-from typing import Any, ClassVar
+from typing import Any, ClassVar, TypeVar, cast
 
 from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from ganger.domain.errors import PositionConflict
+from ganger.domain.errors import CorruptLog, PositionConflict
 from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
@@ -28,9 +35,10 @@ from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog
 from ganger.store.engine import Store
+from ganger.store.errors import CommitConflict
 from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify
-from ganger.testing.actions import Action, Apply, ConfigureScheduler, perform
+from ganger.testing.actions import Action, Apply, ConfigureScheduler, Wait, perform
 from ganger.testing.determinism import Processes, assert_deterministic
 from ganger.testing.differences import Difference, Unequal, between_states
 from ganger.testing.failures import DifferenceFound, assert_none, saved, steps
@@ -40,6 +48,8 @@ from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import fresh_attempt, missed_retries
 from ganger.testing.policy import policy_difference
 from ganger.testing.readable_actions import readable
+from ganger.testing.rules import RuleCheck
+from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, steps_of
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -50,6 +60,25 @@ _streams = count(1)
 ASKED: st.SearchStrategy[Action] = st.runner().flatmap(lambda machine: machine.asked).map(readable)
 """The changes that the running machine makes."""
 
+_VARIANTS = st.integers(0, 2**16)
+_Method = TypeVar("_Method", bound=Callable[..., None])
+
+
+def _step(method: _Method) -> _Method:
+    """Keep the first error of a run of Hypothesis for its end, and skip the steps after that error."""
+
+    @wraps(method)
+    def keeping_error(self: "ClusterMachine", *arguments: Any, **options: Any) -> None:
+        try:
+            if self._first_error is None:
+                method(self, *arguments, **options)
+        except Exception as error:
+            if not self._keeps_errors or isinstance(error, HypothesisException):
+                raise
+            self._first_error = self._first_error or error
+
+    return cast(_Method, keeping_error)
+
 
 class ClusterMachine(RuleBasedStateMachine):
     """One cluster of `store`, in its own stream and in virtual time.
@@ -57,7 +86,7 @@ class ClusterMachine(RuleBasedStateMachine):
     Run it with `hypothesis.stateful.run_state_machine_as_test(lambda: ClusterMachine(store))`. A subclass can
     set the changes in `asked`, the PriorityClasses in `classes`, and a `configuration` that no change
     replaces. It can see all events by overriding `open`, and add rules and invariants. If `processes` are
-    given, they check each log, too.
+    given, they check each log, too. With changes of its own, a subclass gets none of the `situations.py`.
     """
 
     asked: ClassVar[st.SearchStrategy[Action]] = MACHINE_ACTIONS
@@ -69,6 +98,9 @@ class ClusterMachine(RuleBasedStateMachine):
         self._processes = processes
         self._handled = sys.exception()
         """What the caller is handling, if anything. Any other error in `teardown` is that of a step."""
+        self._keeps_errors = False
+        self._first_error: Exception | None = None
+        self._rules = RuleCheck()
         self.store = store
         self.stream = f"machine-{next(_streams)}"
         self.clock = VirtualClock(START)
@@ -110,17 +142,44 @@ class ClusterMachine(RuleBasedStateMachine):
 
     @initialize(contest=contests().map(Apply).map(readable), data=st.data())
     def begin(self, contest: Action, data: st.DataObject) -> None:
-        """Each run begins with decisions in which the scores matter. Later the cluster is mostly full.
+        """Begin with decisions in which the scores matter, and with each situation."""
+        variants = st.fixed_dictionaries(dict.fromkeys(SITUATIONS, _VARIANTS))
+        situations = data.draw(variants, label="situations") if self.asked is MACHINE_ACTIONS else {}
+        changes = data.draw(st.lists(ASKED, min_size=1, max_size=3), label="changes")
+        self._begin_with(contest)
+        for situation, variant in situations.items():
+            self._play(situation, variant)
+        self.act(changes)
 
-        `teardown` repeats them. A check here would end some runs of a random scheduler before their next
-        draw, and Hypothesis would then report only that the runs draw differently.
-        """
+    @_step
+    def _begin_with(self, contest: Action) -> None:
         self.cluster.apply(self.classes)
         contest.on(self)
-        self.worker.advance(self.clock, self.clock.now())
-        self.act(data.draw(st.lists(ASKED, min_size=1, max_size=3), label="changes"))
+        self.work_until(0)
+
+    @precondition(lambda self: self.asked is MACHINE_ACTIONS)
+    @rule(situation=st.sampled_from(list(SITUATIONS)), variant=_VARIANTS)
+    def play_a_situation(self, situation: str, variant: int) -> None:
+        """Play a situation among the objects, and under the configuration, that the run has made so far."""
+        self._play(situation, variant)
+
+    @_step
+    def _play(self, situation: str, variant: int) -> None:
+        for step in steps_of(situation, variant, self.state.position):
+            match step:
+                case Work():
+                    self.work_until(step.seconds)
+                case Wait():
+                    self.let_time_pass(step.milliseconds)
+                case Restart():
+                    self.restart_from_a_snapshot(0, None)
+                case Overtake():
+                    self.commit_after_newer_events(step.action, is_harmless=step.is_harmless)
+                case _:
+                    self.act([step])
 
     @rule(asked=st.lists(ASKED, min_size=1, max_size=4))
+    @_step
     def act(self, asked: list[Action]) -> None:
         for action in asked:
             before = self.cluster.log.head().position
@@ -135,6 +194,7 @@ class ClusterMachine(RuleBasedStateMachine):
         return is_left_out or perform(action, self)
 
     @rule(action=ASKED)
+    @_step
     def another_process_acts(self, action: Action) -> None:
         """Another process changes the cluster. This one sees the change when it next reads the log."""
         self._another_process_acts_unheard(action)
@@ -145,13 +205,38 @@ class ClusterMachine(RuleBasedStateMachine):
         self._perform(action)
         self.cluster = mine
 
+    @rule(action=st.none() | ASKED)
+    @_step
+    def commit_after_newer_events(self, action: Action | None, *, is_harmless: bool = False) -> None:
+        """Decide, let another process act, and then commit. Without `action`, it commits the same decision.
+
+        The rules judge what the commit check lets pass. It must not refuse for an action that `is_harmless`.
+        """
+        decision = decide(self.state, self.clock.now())
+        if action is not None:
+            self._another_process_acts_unheard(action)
+        elif decision is not None:
+            self._opened().commit(decision)
+        try:
+            if decision is not None:
+                self.cluster.commit(decision)
+        except CommitConflict:
+            what = "A decision was dropped for a change that it does not rely on."
+            self._assert_equal(what, "committed", False, is_harmless)
+        except CorruptLog:
+            self.the_rules_hold()  # they name the event that the commit check has missed
+            raise
+        self.cluster.refresh()
+
     @rule(steps=st.integers(1, 8), most=st.sampled_from([1, 2, 3, 64]))
+    @_step
     def work(self, steps: int, most: int) -> None:
         self.worker.limits = Limits(decisions=most)
         for _ in range(steps):
             self.worker.step()
 
     @rule(number=st.integers(1, 3), action=ASKED)
+    @_step
     def another_process_acts_in_a_run(self, number: int, action: Action) -> None:
         """Another process writes during decision `number` of a run. Then nothing of the run may be in the
         log."""
@@ -174,16 +259,14 @@ class ClusterMachine(RuleBasedStateMachine):
             self.cluster.refresh()
 
     @rule(milliseconds=st.sampled_from([1, 400, 1000, 2500]))
+    @_step
     def let_time_pass(self, milliseconds: int) -> None:
         self.clock.advance_to(self.clock.now() + milliseconds * SECOND // 1000)
 
     @rule(number=st.integers(0, 20))
+    @_step
     def a_binding_fails(self, number: int) -> None:
-        """A binding fails, as is possible in a live cluster.
-
-        What is drawn does not depend on the decisions. Else Hypothesis would report only its own confusion
-        about a scheduler that decides differently each time.
-        """
+        """A binding fails, as is possible in a live cluster."""
         bound = [
             pod for pod in self.state.pods.values() if pod.node and not pod.terminal and pod.deletion is None
         ]
@@ -196,15 +279,25 @@ class ClusterMachine(RuleBasedStateMachine):
             self.cluster.append([failed], actor="live")
 
     @rule(seconds=st.sampled_from([0, 3, 60]))
+    @_step
     def work_until(self, seconds: int) -> None:
         self.worker.advance(self.clock, self.clock.now() + seconds * SECOND)
+        self._assert_nothing_is_due()
 
     @rule()
+    @_step
     def settle(self) -> None:
         """Afterwards nothing would happen by time alone."""
         self.worker.settle(self.clock)
+        self._assert_nothing_is_due()
+
+    def _assert_nothing_is_due(self) -> None:
+        self.the_rules_hold()
+        if self.worker.limits.decisions:
+            assert_none(self._rules.idle_difference(self.clock.now()), self._log)
 
     @rule(back=st.integers(0, 20))
+    @_step
     def take_a_snapshot(self, back: int) -> None:
         position = max(self.state.position - back, 1)
         stored = self.cluster.log.get(position)
@@ -213,13 +306,28 @@ class ClusterMachine(RuleBasedStateMachine):
         Snapshots(self.store, self.stream, format=FORMAT).save(position, stored.hash, body)
 
     @rule()
+    @_step
     def restart(self) -> None:
         before = self.state
         self.open()
         self._assert_equal("A snapshot cannot be used.", "notes", self.cluster.notes, [])
         self._assert_equal_states("A restart has changed the State.", before, "before the restart")
 
+    @rule(back=st.integers(0, 20), seconds=st.sampled_from([0, 3, 60]))
+    @_step
+    def restart_from_a_snapshot(self, back: int, seconds: int | None) -> None:
+        """Save a snapshot from `back` events ago, restart, and work for `seconds`, if they are given."""
+        self.take_a_snapshot(back)
+        self.restart()
+        if seconds is not None:
+            self.work_until(seconds)
+
     # What always holds
+
+    @invariant()
+    def the_rules_hold(self) -> None:
+        stored = self.cluster.log.read(len(self._rules.events))
+        assert_none(self._rules.follow([CURRENT.event(each.type, each.line) for each in stored]), self._log)
 
     @invariant()
     def the_log_says_it_all(self) -> None:
@@ -245,6 +353,22 @@ class ClusterMachine(RuleBasedStateMachine):
             what, sides = f"{entity} waits although it could start.", ("in the queue", "in a new attempt")
             command = f"ganger why {entity} -f {{log}}"
             assert_none(Difference(what, self.state.position, unequal, sides, command=command), self._log)
+
+    def check_invariants(self, *arguments: Any, **options: Any) -> None:
+        """Begin to keep errors: only Hypothesis calls this, and it ends each run with `teardown`."""
+        if not self._keeps_errors:
+            self._keeps_errors = True
+            vars(self)["teardown"] = partial(self._end_run, self.teardown)
+        _step(RuleBasedStateMachine.check_invariants)(self, *arguments, **options)
+
+    def _end_run(self, teardown: Callable[[], None]) -> None:
+        """Call `teardown` as if the step with the first error had raised it just now."""
+        error, self._first_error, self._keeps_errors = self._first_error, None, False
+        try:
+            if error is not None and isinstance(sys.exception(), Exception | None):
+                raise error
+        finally:
+            teardown()
 
     def teardown(self) -> None:
         """After a step that has failed, nothing more is checked: a second error would hide the first."""

@@ -22,17 +22,9 @@ from ganger.domain.state.objects import Vacancies
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import pods_wanted, will_replace
-from ganger.testing.differences import Difference, Unequal
+from ganger.testing.differences import BrokenRule, Difference
 from ganger.testing.failures import assert_none
 from ganger.testing.lines import log_of
-
-
-class _Broken(Exception):
-    """A promise is broken: `field` has the value `found`, and the policy allows only `allowed`."""
-
-    def __init__(self, what: str, field: str, found: object, allowed: object) -> None:
-        super().__init__(what)
-        self.unequal = Unequal(field, found, allowed)
 
 
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
@@ -56,7 +48,7 @@ def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | 
                     _check_may_go(state, evicted, priority)
                 case _:
                     pass
-        except _Broken as broken:
+        except BrokenRule as broken:
             what, sides = f"The policy gpu is broken: {broken}.", ("in the log", "the policy needs")
             return Difference(what, event.position, broken.unequal, sides, "policy")
         fold(state, (event,))
@@ -106,7 +98,7 @@ def _check_leaves_room(state: State, key: str, node: str, against: Sequence[Rese
             left = int(has.get(name, 0)) - used.get(name, 0) - int(amount)
             if reserved[name] and left < reserved[name]:
                 what = f"{key} takes reserved {name} on {node}"
-                raise _Broken(what, f"the free {name} of {node}", left, f"at least {reserved[name]}")
+                raise BrokenRule(what, f"the free {name} of {node}", left, f"at least {reserved[name]}")
 
 
 def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
@@ -114,7 +106,7 @@ def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
     own, most = unit_priority(state, victim), priority if evicted.released else priority - 1
     if own > most:
         what = f"{victim.key} is {'released' if evicted.released else 'evicted'} for too low a priority"
-        raise _Broken(what, "the victim's priority", own, f"at most {most}")
+        raise BrokenRule(what, "the victim's priority", own, f"at most {most}")
     if evicted.released:
         assert policy is not None
         since, after = (
@@ -122,9 +114,9 @@ def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
             policy.release_short_gang_after_us,
         )
         if since is None or after is None:
-            raise _Broken(f"{victim.key} is released, but its gang may stay", "released", True, False)
+            raise BrokenRule(f"{victim.key} is released, but its gang may stay", "released", True, False)
         if evicted.at < since + after:
-            raise _Broken(
+            raise BrokenRule(
                 f"{victim.key} is released too early", "at", evicted.at, f"at least {since + after}"
             )
 
@@ -139,13 +131,15 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
         bound = [pod for pod in state.pods.values() if pod.service == held.entity and pod.node]
         count = sum(not (pod.deletion or pod.terminal) for pod in bound)
         if count >= (wanted := pods_wanted(state.read_objects, held.entity) or 0):
-            raise _Broken(f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}")
+            raise BrokenRule(
+                f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}"
+            )
         return
     if held.purpose is not Purpose.LONG_WAIT:
         lost = state.gpu.vacancies.get(held.entity, Vacancies()).expected
         goes_on = any(will_replace(state.read_objects, each) for each in lost)
         if not (goes_on or any(pod.deletion is None for pod in state.bound_below(kind, key))):
-            raise _Broken(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
+            raise BrokenRule(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
         return
     pods = members_of(state, state.queue.entities[held.entity])
     if state.has_claims(pods):
@@ -173,4 +167,4 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
         decision.bindings or decision.victims or preemption_pause(state, state.queue.entities[held.entity])
     ):
         what = f"{key} holds {held.nodes}, but would not start if the others ended"
-        raise _Broken(what, "the outcome then", decision.attempt.outcome, "scheduled")
+        raise BrokenRule(what, "the outcome then", decision.attempt.outcome, "scheduled")

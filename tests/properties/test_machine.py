@@ -37,6 +37,9 @@ class BesideTheModel(ClusterMachine):
         super().settle()
         self.beside.compare_at_rest(self.state, self.clock.now())
 
+    def commit_after_newer_events(self) -> None:
+        """No rule here: the model decides on all events, and knows no older snapshot."""
+
     def teardown(self) -> None:
         super().teardown()
         self.each_pod_tells_its_part()

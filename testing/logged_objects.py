@@ -1,0 +1,337 @@
+"""The objects and the queue of a cluster, read from the manifests and events of its log alone.
+
+This is the judge of `rules.py`, so it uses nothing of the State or of the scheduler. It keeps no index, and
+counts anew for each question. It knows resources, host ports, taints, cordons and node selectors. Where more
+than these could matter, it does not claim that a Pod fits. Source: kube-scheduler 1.37.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from fractions import Fraction
+from math import isqrt
+from typing import Final
+
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.testing.lines import manifest_in
+from ganger.testing.manifests import Manifest
+
+_GROUP_KINDS: Final = ("PodGroup", "CompositePodGroup")
+_CLAIM_FIELDS: Final = frozenset({"volumes", "resourceClaims"})
+_UNREAD_FIELDS: Final = _CLAIM_FIELDS | {
+    *("affinity", "topologySpreadConstraints", "hostNetwork"),
+    *("initContainers", "overhead", "resources"),
+}
+"""The fields of a Pod's spec that can rule out nodes, and that are not read here."""
+_CORDON: Final = {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"}
+_PORT: Final = "host port "
+"""A host port counts as a resource, of which each node has 1."""
+
+
+@dataclass
+class LoggedPod:
+    """A Pod that has not ended. `group` is a subject, and `arrival` the position of its creation."""
+
+    key: str
+    group: str | None
+    node: str | None
+    arrival: int
+    created_us: int
+    spec: Manifest = field(default_factory=dict)
+    requests: Counter[str] = field(default_factory=Counter)
+    is_simple: bool = True
+    """Whether all that it asks of a node is read here."""
+    is_deleting: bool = False
+    nominated: str | None = None
+
+    def read_spec(self, spec: Manifest) -> None:
+        self.spec, self.requests = spec, Counter(pods=1000)
+        self.is_simple = not any(map(spec.get, _UNREAD_FIELDS)) and all(
+            each.get("operator", "Equal") in ("Equal", "Exists") for each in spec.get("tolerations", ())
+        )
+        for container in spec["containers"]:
+            self.requests.update(_thousandths(container.get("resources", {}).get("requests", {})))
+            for port in container.get("ports", ()):
+                if port.get("hostIP"):
+                    self.is_simple = False
+                elif port.get("hostPort"):
+                    self.requests[f"{_PORT}{port['hostPort']}/{port.get('protocol', 'TCP')}"] = 1000
+
+    def tolerates(self, taint: Manifest) -> bool:
+        return any(
+            each.get("key") in (None, "", taint["key"])
+            and each.get("effect") in (None, "", taint["effect"])
+            and (each.get("operator", "Equal") != "Equal" or each.get("value", "") == taint.get("value", ""))
+            for each in self.spec.get("tolerations", ())
+        )
+
+
+@dataclass
+class LoggedEntity:
+    """A single Pod, or the root of a tree, with its pending Pods, oldest first.
+
+    `queued_us` is None if the policy `gpu` has set it, by rules of its own. `backoff_us` has the earliest and
+    the latest end of its backoff, and is None unless its last attempt failed.
+    """
+
+    uid: str
+    queued_us: int | None
+    pods: list[LoggedPod] = field(default_factory=list)
+    snapshot: int = 0
+    refusals: int = 0
+    errors: int = 0
+    backoff_us: tuple[int, int] | None = None
+
+
+class LoggedObjects:
+    """The cluster after `events`. Groups and entities are kept by subject, Pods and nodes by key."""
+
+    def __init__(self, events: Iterable[ev.Event] = ()) -> None:
+        self.config = ev.SchedulerConfigured()
+        self.nodes: dict[str, Manifest] = {}
+        self.groups: dict[str, Manifest] = {}
+        self.pods: dict[str, LoggedPod] = {}
+        self.entities: dict[str, LoggedEntity] = {}
+        self._has_device_classes = False
+        for event in events:
+            self.read(event)
+
+    # Events
+
+    def read(self, event: ev.Event) -> None:
+        payload, manifest = event.payload, manifest_in(event)
+        match payload:
+            case ev.SchedulerConfigured():
+                self.config = payload
+            case ev.DeviceClassAdded():
+                self._has_device_classes = True
+            case ev.NodeAdded() | ev.NodeUpdated() if manifest:
+                self.nodes[payload.key] = manifest
+            case ev.NodeDeleted():
+                del self.nodes[payload.key]
+            case ev.Added() | ev.Updated() if manifest and ev.kind_of(payload) in _GROUP_KINDS:
+                self.groups[f"{ev.kind_of(payload)}/{payload.key}"] = manifest
+            case ev.Deleted():
+                self.groups.pop(f"{ev.kind_of(payload)}/{payload.key}", None)
+            case ev.PodAdded():
+                group = payload.group and f"PodGroup/{payload.group}"
+                self.pods[payload.key] = LoggedPod(payload.key, group, payload.node, event.position, event.at)
+                self._update_pod(self.pods[payload.key], manifest)
+            case ev.PodUpdated() if pod := self.pods.get(payload.key):
+                pod.node = payload.node or pod.node
+                pod.is_deleting |= payload.deletion is not None
+                self._update_pod(pod, manifest or {"status": manifest_in(event, "status")})
+            case ev.PodDeleted():
+                self.pods.pop(payload.key, None)
+            case ev.PodBound() | ev.PodAssumed() if pod := self.pods.get(payload.pod):
+                pod.node, pod.nominated = payload.node, None
+            case ev.BindingFailed() if pod := self.pods.get(payload.pod):
+                pod.node = None
+            case ev.PodNominated() if pod := self.pods.get(payload.pod):
+                pod.nominated = payload.node
+            case ev.PodEvicted() if pod := self.pods.get(payload.pod):
+                pod.is_deleting = True
+            case _:
+                pass
+        self._update_queue(event)
+
+    def _update_pod(self, pod: LoggedPod, manifest: Manifest) -> None:
+        if "spec" in manifest:
+            pod.read_spec(manifest["spec"])
+            pod.is_deleting |= "deletionTimestamp" in manifest["metadata"]
+        status = manifest.get("status", {})
+        pod.nominated = status.get("nominatedNodeName", pod.nominated)
+        if status.get("phase") in ("Succeeded", "Failed"):
+            del self.pods[pod.key]
+
+    def _update_queue(self, event: ev.Event) -> None:
+        # 1. An entity lives as long as it has pending Pods, and its root is the same object.
+        before, self.entities = self.entities, {}
+        for pod in filter(self.is_pending, self.pods.values()):
+            if (name := self.root_of(pod)) is None:
+                continue
+            if name not in self.entities:
+                uid = self.groups[name]["metadata"]["uid"] if pod.group else str(pod.arrival)
+                entity = before[name] if name in before and before[name].uid == uid else None
+                self.entities[name] = entity = entity or LoggedEntity(uid, event.at)
+                entity.pods = []
+            self.entities[name].pods.append(pod)
+        # 2. Attempts and bindings change its place in the queue.
+        match payload := event.payload:
+            case ev.GroupAttempted() if entity := self.entities.get(payload.entity):
+                entity.snapshot = payload.snapshot
+                self._record_outcome(entity, payload.outcome, payload.at)
+            case ev.BindingFailed() if entity := self._entity_with(payload.pod):
+                self._record_outcome(entity, "error", event.at)
+            case ev.PodBound() | ev.PodAssumed() if entity := self._entity_with(payload.pod):
+                if entity.pods[0].arrival > entity.snapshot and type(payload) is not ev.BindingCompleted:
+                    entity.queued_us = entity.pods[0].created_us
+            case _:
+                pass
+        for entity in self.entities.values() if self.config.gpu else ():
+            entity.queued_us = None
+
+    def _entity_with(self, key: str) -> LoggedEntity | None:
+        return self.entities.get(self.root_of(self.pods[key]) or "") if key in self.pods else None
+
+    def _record_outcome(self, entity: LoggedEntity, outcome: str, at: int) -> None:
+        if outcome == "scheduled":
+            entity.refusals, entity.errors, entity.backoff_us = 0, 0, None
+            return
+        entity.refusals += outcome != "error"
+        entity.errors = entity.errors + 1 if outcome == "error" else 0
+        doubled = self.config.initial_backoff_us << (entity.errors or entity.refusals) - 1
+        first, last = (
+            (at + min(doubled, isqrt(self.config.max_backoff_us**2 * pods))) // SECOND * SECOND + SECOND
+            for pods in (1, len(entity.pods))
+        )
+        entity.queued_us, entity.backoff_us = at, (at if self.config.gpu else first, last)
+
+    def is_pending(self, pod: LoggedPod) -> bool:
+        return pod.node is None and pod.spec["schedulerName"] in self.config.scheduler_names
+
+    # Groups
+
+    def ancestors(self, group: str | None) -> list[str]:
+        """Return `group` and the groups above it, the root last; empty if the tree has no root."""
+        chain: list[str] = []
+        while group is not None:
+            if group not in self.groups or group in chain:
+                return []
+            chain.append(group)
+            group = self._parent_of(group)
+        return chain
+
+    def _parent_of(self, group: str) -> str | None:
+        name = self.groups[group]["spec"].get("parentCompositePodGroupName")
+        return f"CompositePodGroup/{group.split('/')[1]}/{name}" if name else None
+
+    def root_of(self, pod: LoggedPod) -> str | None:
+        """Return the subject under which `pod` is queued; None if its tree has no root."""
+        return f"Pod/{pod.key}" if pod.group is None else next(reversed(self.ancestors(pod.group)), None)
+
+    def spec_of(self, entity: str) -> Manifest:
+        return self.groups[entity]["spec"] if entity in self.groups else self.entities[entity].pods[0].spec
+
+    def minimum(self, group: str) -> int:
+        gang = self.groups[group]["spec"]["schedulingPolicy"].get("gang", {})
+        return int(gang.get("minCount", gang.get("minGroupCount", 1)))
+
+    def members(self, group: str, *, on_nodes: bool) -> int:
+        """Count the Pods of a PodGroup, or those children of a composite that have their own minimum."""
+        if group.startswith("PodGroup/"):
+            pods = (pod for pod in self.pods.values() if pod.group == group)
+            return sum(pod.node is not None or (not on_nodes and self.is_pending(pod)) for pod in pods)
+        children = (each for each in self.groups if self._parent_of(each) == group)
+        return sum(self.members(each, on_nodes=on_nodes) >= self.minimum(each) for each in children)
+
+    def gate(self, name: str) -> str | None:
+        """Say why the entity `name` may not be tried; None if it may."""
+        if (entity := self.entities.get(name)) is None:
+            return "it has no pending Pod, or its tree has no root"
+        for pod in entity.pods:
+            if pod.spec.get("schedulingGates"):
+                return f"Pod {pod.key} has scheduling gates"
+        if all(pod.is_deleting for pod in entity.pods):
+            return "all of its pending Pods are being deleted"
+        if name in self.groups and (count := self.members(name, on_nodes=False)) < self.minimum(name):
+            return f"it has {count} of the {self.minimum(name)} members that it needs"
+        return None
+
+    def is_due(self, name: str, now: int) -> bool:
+        """Return True if the entity is certainly in the active lane: it is new, or its retry is overdue."""
+        entity = self.entities[name]
+        if self.gate(name) or any(pod.spec.get(each) for pod in entity.pods for each in _CLAIM_FIELDS):
+            return False
+        if entity.backoff_us is None:
+            return True
+        has_new_pod = entity.pods[-1].arrival > entity.snapshot
+        return now >= entity.backoff_us[1] and (has_new_pod or self.certainly_fits(name))
+
+    # Nodes
+
+    def obstacle(self, pod: LoggedPod, node: str) -> str | None:
+        """Say why `pod` may not run on `node`, however empty the node is; None if it may."""
+        if node not in self.nodes:
+            return "the node does not exist"
+        spec, labels = self.nodes[node].get("spec", {}), self.nodes[node]["metadata"].get("labels", {})
+        off = self.config.profile(pod.spec["schedulerName"]).disabled_filters
+        if "NodeUnschedulable" not in off and spec.get("unschedulable") and not pod.tolerates(_CORDON):
+            return "the node is cordoned"
+        for taint in () if "TaintToleration" in off else spec.get("taints", ()):
+            if taint["effect"] != "PreferNoSchedule" and not pod.tolerates(taint):
+                return f"the Pod does not tolerate the taint {taint['key']}"
+        if "NodeAffinity" not in off and not pod.spec.get("nodeSelector", {}).items() <= labels.items():
+            return "the node does not match the Pod's nodeSelector"
+        return None
+
+    def free_for(
+        self, pod: LoggedPod, node: str, others: Iterable[LoggedPod]
+    ) -> Iterator[tuple[str, Fraction, Fraction]]:
+        """Yield each resource that limits `pod` on `node`, with the request and what `others` leave free."""
+        off = self.config.profile(pod.spec["schedulerName"]).disabled_filters
+        allocatable = _thousandths(self.nodes[node].get("status", {}).get("allocatable", {}))
+        used = sum((each.requests for each in others), Counter[str]())
+        for name, request in (+pod.requests).items():
+            is_port = name.startswith(_PORT)
+            may_be_device = self._has_device_classes and not is_port and not allocatable.get(name)
+            if ("NodePorts" if is_port else "NodeResourcesFit") not in off and not may_be_device:
+                free = (1000 if is_port else allocatable.get(name, 0)) - used[name]
+                yield name, Fraction(request, 1000), Fraction(free, 1000)
+
+    def certainly_fits(self, name: str, *, by_preemption: bool = False) -> bool:
+        """Return True if an attempt must bind Pods of the entity, which is not gated, whatever the scores.
+
+        That is certain only for equal Pods, and if no plugin, reservation or unread field can refuse a node.
+        `by_preemption`, the single Pods of a lower priority count as evicted.
+        """
+        pods = [pod for pod in self.entities[name].pods if not pod.is_deleting]
+        first, groups = pods[0], [each for each in self.groups if self.ancestors(each)[-1:] == [name]]
+        members = [pod for pod in self.pods.values() if self.root_of(pod) == name]
+        others = [pod for pod in self.pods.values() if pod.node or (pod.nominated and pod not in pods)]
+        specs = [*(self.groups[each]["spec"] for each in groups), *(pod.spec for pod in members)]
+        if (
+            self.config.gpu
+            or self._has_device_classes
+            or self.config.profile(first.spec["schedulerName"]).added_filters
+            or not all(pod.is_simple for pod in (*pods, *others))
+            or any(_demands(pod) != _demands(first) for pod in pods)
+            or any(pod.spec["schedulerName"] != first.spec["schedulerName"] for pod in members)
+            or any(pod.node is None and pod.is_deleting for pod in members)
+            or len({(priority_in(each), may_preempt(each)) for each in specs}) > 1
+            or any(each.get("schedulingConstraints") or each.get("resourceClaims") for each in specs)
+            or any(len(self.ancestors(each)) > 4 for each in groups)
+            or any(self.members(each, on_nodes=False) < self.minimum(each) for each in groups)
+        ):
+            return False
+        if by_preemption and may_preempt(first.spec) and not any(pod.nominated for pod in pods):
+            lower = (pod for pod in others if priority_in(pod.spec) < priority_in(first.spec))
+            victims = {pod.key for pod in lower if pod.node and not (pod.group or pod.is_deleting)}
+            others = [pod for pod in others if pod.key not in victims]
+        needed = len(pods)
+        if name.startswith("PodGroup/"):
+            needed = max(self.minimum(name) - self.members(name, on_nodes=True), 1)
+        for node in (each for each in self.nodes if not self.obstacle(first, each)):
+            limits = self.free_for(
+                first, node, (pod for pod in others if (pod.node or pod.nominated) == node)
+            )
+            needed -= min((max(free // request, 0) for _, request, free in limits), default=len(pods))
+        return needed <= 0
+
+
+def priority_in(spec: Manifest) -> int:
+    return int(spec.get("priority", 0))
+
+
+def may_preempt(spec: Manifest) -> bool:
+    return spec.get("preemptionPolicy") != "Never"
+
+
+def _demands(pod: LoggedPod) -> object:
+    return pod.requests, pod.spec.get("nodeSelector"), pod.spec.get("tolerations")
+
+
+def _thousandths(quantities: Manifest) -> dict[str, int]:
+    return {name: int(parse_quantity(each) * 1000) for name, each in quantities.items()}

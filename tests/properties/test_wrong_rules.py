@@ -1,0 +1,117 @@
+"""ClusterMachine finds wrong rules at the size of examples/any_order.py, and reaches what they decide."""
+
+from collections import Counter
+from itertools import count
+
+import pytest
+from hypothesis import Phase, seed, settings
+from hypothesis.stateful import run_state_machine_as_test
+
+from examples.any_order import SETTINGS
+from ganger.domain.log import events as ev
+from ganger.testing.__main__ import main
+from ganger.testing.failures import FOLDER_VARIABLE, DifferenceFound
+from ganger.testing.machine import ClusterMachine
+from ganger.testing.manifests import leaf, node
+from ganger.testing.strategies import actions
+from support.objects import wrong_rules as faults
+
+UNSHRUNK = settings(SETTINGS, phases=[Phase.generate], report_multiple_bugs=False)
+
+
+@pytest.fixture(autouse=True)
+def failed_logs(tmp_path, monkeypatch):
+    monkeypatch.setenv(FOLDER_VARIABLE, str(tmp_path))
+
+
+def run(factory, **options):
+    run_state_machine_as_test(seed(0)(factory), settings=settings(UNSHRUNK, **options))
+
+
+@pytest.mark.parametrize(
+    ("fault", "report"),
+    [
+        (faults.gang_bound_below_its_minimum, "is bound below its minCount"),
+        (faults.composite_bound_below_its_minimum, "is bound below its minGroupCount"),
+        (faults.gang_stays_gated, "although it is not gated|is tried before PodGroup"),
+        (faults.priorities_inverted, "which has a higher priority"),
+        (faults.youngest_first, "was queued earlier"),
+        (faults.commit_check_says_yes, "is committed, although|overbooks|is bound below"),
+        (faults.commit_check_misses_new_pods, "overbooks the node"),
+        (faults.reducer_ignores_node_updates, "is not tried|although it fits|is bound to|overbooks"),
+        (faults.snapshot_drops_attempts, r"field +pods\[.*\]\.attempts"),
+    ],
+)
+def test_the_machine_finds_a_wrong_rule(sqlite_store, monkeypatch, fault, report):
+    fault(monkeypatch)
+    with pytest.raises(DifferenceFound, match=report):
+        run(lambda: ClusterMachine(sqlite_store))
+
+
+def test_the_command_of_a_broken_rule_shows_it_without_the_fault(sqlite_store, monkeypatch, capsys):
+    machine = ClusterMachine(sqlite_store)
+    machine.apply([node("n", cpu="1"), *leaf("g", 2, [1, 1])])
+    with monkeypatch.context() as patch:
+        faults.gang_bound_below_its_minimum(patch)
+        with pytest.raises(DifferenceFound) as raised:
+            machine.settle()
+    monkeypatch.setattr("sys.argv", raised.value.command.split()[2:])
+    assert main() == 1
+    assert capsys.readouterr().out.splitlines()[:5] == [
+        "PodGroup/default/g is bound below its minCount.",
+        "  position        6",
+        "  field           its Pods on nodes",
+        "  in the log      1",
+        "  the rule needs  'at least 2'",
+    ]
+
+
+def test_a_fault_that_shows_only_once_is_reported(sqlite_store, monkeypatch):
+    runs = count(1)
+
+    class Once(ClusterMachine):
+        def teardown(self):
+            """It does not call the machine's own, which must not lose the error."""
+
+    def machine():
+        patch.undo()
+        if next(runs) == 3:
+            faults.youngest_first(patch)
+        return Once(sqlite_store)
+
+    with monkeypatch.context() as patch, pytest.raises(ExceptionGroup) as raised:
+        run(machine)
+    assert raised.group_contains(DifferenceFound, match="was queued earlier")
+
+
+def test_a_run_decides_gangs_and_composites_both_ways_and_commits_late(sqlite_store):
+    seen = Counter()
+
+    class Counting(ClusterMachine):
+        def teardown(self):
+            self.the_rules_hold()
+            for event in map(self.cluster.event, range(1, self.state.position + 1)):
+                seen[type(event.payload).__name__] += 1
+                if isinstance(attempt := event.payload, ev.GroupAttempted):
+                    seen[attempt.entity.partition("/")[0], attempt.outcome] += 1
+                    seen["late"] += attempt.snapshot < event.position - 1
+
+    run(lambda: Counting(sqlite_store), stateful_step_count=1)
+    kinds, outcomes = ("Pod", "PodGroup", "CompositePodGroup"), ("scheduled", "unschedulable")
+    decisions = [(kind, outcome) for kind in kinds for outcome in outcomes]
+    assert [
+        each for each in (*decisions, "NodeUpdated", "NodeDeleted", "PodEvicted", "late") if not seen[each]
+    ] == []
+
+
+def test_a_subclass_with_changes_of_its_own_gets_no_situation(sqlite_store):
+    nodes = set()
+
+    class Own(ClusterMachine):
+        asked = actions()
+
+        def teardown(self):
+            nodes.update(self.state.node_records)
+
+    run(lambda: Own(sqlite_store), max_examples=4)
+    assert set() < nodes <= {"n0", "n1", "n2", "n3"}

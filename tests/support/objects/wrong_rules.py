@@ -1,0 +1,80 @@
+"""Faults with which the code still agrees with itself. Each function plants its fault by a MonkeyPatch."""
+
+from ganger.domain.log import events as ev
+from ganger.domain.scheduling import commit_check, gang, group_tree
+from ganger.domain.scheduling.quorum import quorum
+from ganger.domain.state import reducer, requeueing
+from ganger.domain.state.gating import BELOW_MINIMUM
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.snapshots.columns import Distinct, PodColumns
+from ganger.replay.repeating import decide_again
+from ganger.worker import cluster
+
+
+def _one_less(minimum, scheduled, remaining):
+    return quorum(max(minimum - 1, 1), scheduled, remaining)
+
+
+def gang_bound_below_its_minimum(patch):
+    patch.setattr(gang, "quorum", _one_less)
+
+
+def composite_bound_below_its_minimum(patch):
+    patch.setattr(group_tree, "quorum", _one_less)
+
+
+def gang_stays_gated(patch):
+    set_gate = requeueing.set_gate_and_order
+
+    def keeping_gate(state, entity, gate, *rest):
+        set_gate(state, entity, entity.gate if entity.gate == BELOW_MINIMUM else gate, *rest)
+
+    patch.setattr(requeueing, "set_gate_and_order", keeping_gate)
+
+
+def _negate_in_order(patch, *places):
+    order = Entity.order
+    patch.setattr(
+        Entity,
+        "order",
+        lambda self: tuple(-each if at in places else each for at, each in enumerate(order(self))),
+    )
+
+
+def priorities_inverted(patch):
+    _negate_in_order(patch, 0)
+
+
+def youngest_first(patch):
+    _negate_in_order(patch, 3, 4)
+
+
+def _commit_check(patch, check):
+    for module in (cluster, decide_again):
+        patch.setattr(module, "still_holds", check)
+
+
+def commit_check_says_yes(patch):
+    _commit_check(patch, lambda *_: True)
+
+
+def commit_check_misses_new_pods(patch):
+    def check(decision, event, state):
+        return isinstance(event.payload, ev.PodAdded) or commit_check.still_holds(decision, event, state)
+
+    _commit_check(patch, check)
+
+
+def reducer_ignores_node_updates(patch):
+    patch.setitem(reducer.REDUCERS, ev.NodeUpdated, lambda *_: None)
+
+
+def snapshot_drops_attempts(patch):
+    columns_of = PodColumns.of
+
+    def without_attempts(pods):
+        columns = columns_of(pods)
+        columns.attempts = Distinct.of([0] * len(pods))
+        return columns
+
+    patch.setattr(PodColumns, "of", without_attempts)
