@@ -53,6 +53,7 @@ from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.livelock import bounded_steps
 from ganger.worker.loop import Limits, Worker
 
 _streams = count(1)
@@ -281,7 +282,17 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(seconds=st.sampled_from([0, 3, 60]))
     @_step
     def work_until(self, seconds: int) -> None:
-        self.worker.advance(self.clock, self.clock.now() + seconds * SECOND)
+        """Raises Livelock, as `settle` does, if the worker writes without end."""
+        batches = bounded_steps(self.state)
+
+        def count_batch(*_: object) -> None:
+            next(batches)
+
+        self.cluster.listen(count_batch)
+        try:
+            self.worker.advance(self.clock, self.clock.now() + seconds * SECOND)
+        finally:
+            self.cluster.unlisten(count_batch)
         self._assert_nothing_is_due()
 
     @rule()
@@ -292,6 +303,8 @@ class ClusterMachine(RuleBasedStateMachine):
         self._assert_nothing_is_due()
 
     def _assert_nothing_is_due(self) -> None:
+        if self.cluster.log.begins_after():
+            return  # the rules are computed from the whole log
         self.the_rules_hold()
         if self.worker.limits.decisions:
             assert_none(self._rules.idle_difference(self.clock.now()), self._log)
