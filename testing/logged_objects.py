@@ -12,6 +12,7 @@ from fractions import Fraction
 from math import isqrt
 from typing import Final
 
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -45,6 +46,10 @@ class LoggedPod:
     """Whether all that it asks of a node is read here."""
     is_deleting: bool = False
     nominated: str | None = None
+
+    @property
+    def scheduler(self) -> str:
+        return str(self.spec.get("schedulerName", DEFAULT_SCHEDULER))
 
     def read_spec(self, spec: Manifest) -> None:
         self.spec, self.requests = spec, Counter(pods=1000)
@@ -190,7 +195,7 @@ class LoggedObjects:
         entity.queued_us, entity.backoff_us = at, (at if self.config.gpu else first, last)
 
     def is_pending(self, pod: LoggedPod) -> bool:
-        return pod.node is None and pod.spec["schedulerName"] in self.config.scheduler_names
+        return pod.node is None and pod.scheduler in self.config.scheduler_names
 
     # Groups
 
@@ -257,7 +262,7 @@ class LoggedObjects:
         if node not in self.nodes:
             return "the node does not exist"
         spec, labels = self.nodes[node].get("spec", {}), self.nodes[node]["metadata"].get("labels", {})
-        off = self.config.profile(pod.spec["schedulerName"]).disabled_filters
+        off = self.config.profile(pod.scheduler).disabled_filters
         if "NodeUnschedulable" not in off and spec.get("unschedulable") and not pod.tolerates(_CORDON):
             return "the node is cordoned"
         for taint in () if "TaintToleration" in off else spec.get("taints", ()):
@@ -271,7 +276,7 @@ class LoggedObjects:
         self, pod: LoggedPod, node: str, others: Iterable[LoggedPod]
     ) -> Iterator[tuple[str, Fraction, Fraction]]:
         """Yield each resource that limits `pod` on `node`, with the request and what `others` leave free."""
-        off = self.config.profile(pod.spec["schedulerName"]).disabled_filters
+        off = self.config.profile(pod.scheduler).disabled_filters
         allocatable = _thousandths(self.nodes[node].get("status", {}).get("allocatable", {}))
         used = sum((each.requests for each in others), Counter[str]())
         for name, request in (+pod.requests).items():
@@ -295,10 +300,10 @@ class LoggedObjects:
         if (
             self.config.gpu
             or self._has_device_classes
-            or self.config.profile(first.spec["schedulerName"]).added_filters
+            or self.config.profile(first.scheduler).added_filters
             or not all(pod.is_simple for pod in (*pods, *others))
             or any(_demands(pod) != _demands(first) for pod in pods)
-            or any(pod.spec["schedulerName"] != first.spec["schedulerName"] for pod in members)
+            or any(pod.scheduler != first.scheduler for pod in members)
             or any(pod.node is None and pod.is_deleting for pod in members)
             or len({(priority_in(each), may_preempt(each)) for each in specs}) > 1
             or any(each.get("schedulingConstraints") or each.get("resourceClaims") for each in specs)
