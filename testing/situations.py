@@ -154,8 +154,7 @@ def full_node(pool: _Pool) -> Iterator[Step]:
         yield _RETRY
         running = waiting
     yield _apply(pool.pod("urgent", priorityClassName=pool.random.choice(["high", "high", "calm"])))
-    if pool.random.random() < 0.5:
-        yield Overtake(_delete(running))
+    yield Overtake(_delete(running) if pool.random.random() < 0.3 else _change(running, "tolerate"))
     yield _RETRY
 
 
