@@ -235,7 +235,7 @@ def result_of(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttemp
     """The outcome of an attempt, and its message for `subject`. `again` follows that of a refusal."""
     text = OUTCOMES.get(attempt.outcome, attempt.outcome)
     if attempt.outcome == "scheduled":
-        placed = sum(group.placed for group in findings.groups)
+        placed = sum(group.placed for group in findings.groups if group.group.startswith("PodGroup/"))
         return f"{text}, {placed} placed" if findings.groups else text
     if not findings.groups:
         return f"{text}: {findings.shapes[0].message}{again}" if findings.shapes else text + again

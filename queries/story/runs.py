@@ -13,6 +13,8 @@ from dataclasses import dataclass, field, replace
 from functools import cache, cached_property
 from typing import Final, NamedTuple
 
+from msgspec import UNSET
+
 from ganger.domain.explaining.event_summaries import OUTCOMES, finding_in, result_of, summary_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
@@ -21,6 +23,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES
+from ganger.domain.state.stored_manifests import read_group
 from ganger.queries.past.admissions import Turn
 from ganger.queries.past.history import attempt_in, ends_pod, phase_in
 from ganger.queries.past.read_changes import ReadChange, ReadChanges
@@ -48,10 +51,11 @@ _HAPPENED: Final = {
 
 PENDING: Final = "pending"
 ON_NODE: Final = "on a node"
+SUCCEEDED: Final = "Succeeded"
 
 
 class PodChange(NamedTuple):
-    """From this event on, `pod` is `PENDING`, `ON_NODE`, or has ended (None)."""
+    """From this event on, `pod` is `PENDING`, `ON_NODE`, has `SUCCEEDED`, or has failed or is gone (None)."""
 
     position: int
     at: int
@@ -65,7 +69,8 @@ class Run:
 
     `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
     `objects` has the object of each payload: a subject, and how many objects have had that name so far.
-    `spared` are the Pods that it has evicted, and whose eviction was then called off.
+    `spared` are the Pods that it has evicted, and whose eviction was then called off. `new_minimum` is set
+    if it gives the PodGroup of the story its first or another minCount.
     """
 
     first: StoredEvent
@@ -75,6 +80,7 @@ class Run:
     found: ev.GroupAttempted | None
     change: ReadChange | None
     is_of_subject: bool
+    new_minimum: int | None = None
     payloads: list[ev.Payload] = field(default_factory=list)
     objects: list[tuple[str, int]] = field(default_factory=list)
     spared: set[tuple[str, int]] = field(default_factory=set)
@@ -153,7 +159,7 @@ class Run:
             case ev.GroupAttempted():
                 return first.outcome == "scheduled"
             case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
-                return True
+                return self.new_minimum is None
             case _:
                 return self.turn in (Turn.MINOR, Turn.RECOVERED)
 
@@ -315,6 +321,17 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
             in_row.clear()
         else:
             in_row[voice] = result, run
+    return _with_minimums(runs)
+
+
+def _with_minimums(runs: list[Run]) -> list[Run]:
+    minimum = None
+    for run in (each for each in runs if each.is_of_subject):
+        for each in run.payloads:
+            if isinstance(each, ev.PodGroupAdded | ev.PodGroupUpdated) and each.object is not UNSET:
+                before, minimum = minimum, read_group(each.object, arrival=0, created_us=0).min_count
+                is_new = isinstance(each, ev.PodGroupAdded) or before not in (None, minimum)
+                run.new_minimum = minimum if is_new else run.new_minimum
     return runs
 
 
@@ -336,8 +353,8 @@ def _object_of(payload: ev.Payload) -> str:
 def _pod_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
     stage: str | None
     match payload:
-        case ev.PodAdded() | ev.PodUpdated() if phase_in(payload) in TERMINAL_PHASES:
-            stage = None
+        case ev.PodAdded() | ev.PodUpdated() if (phase := phase_in(payload)) in TERMINAL_PHASES:
+            stage = SUCCEEDED if phase == SUCCEEDED else None
         case ev.PodAdded(node=None) | ev.BindingFailed():
             stage = PENDING
         case ev.PodAdded() | ev.PodBound() | ev.PodPlaced() | ev.PodAssumed():

@@ -19,11 +19,12 @@ from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.queries.past.admissions import Turn
-from ganger.queries.story.runs import PAUSE_US, PENDING, Run
+from ganger.queries.story.runs import ON_NODE, PAUSE_US, PENDING, Run
 from ganger.store.chain import StoredEvent
 
 STARTED: Final = "it started"
 ADMITTED: Final = "it was admitted"
+GREW: Final = "it got more nodes"
 _DELETED: Final = "it was deleted"
 _OTHER_CAUSE: Final = "the cause changed"
 """What can end a wait, among others."""
@@ -111,7 +112,8 @@ class _StepMaker:
         steps, first = self.steps, run.payloads[0]
         self._follow_pods(run)
         if self._wait is not None and (ending := _ending(self._wait.stage, run, bool(self._pending))):
-            self.end_wait(run.first, ending)
+            has_grown = isinstance(first, ev.GroupAttempted) and ON_NODE in self._pods.values()
+            self.end_wait(run.first, GREW if has_grown else ending)
         if run.is_bookkeeping or (self._wait is not None and isinstance(first, ev.PodGroupAdded)):
             return
         before = next((step for step in reversed(steps) if step.stage is None), None)
@@ -164,6 +166,8 @@ class _StepMaker:
         if wait is not None and cause is not None and wait.key != key and _is_premature(wait, run):
             steps.remove(wait)  # programs take a moment to agree on the cause
             wait = self._wait = steps[-1] if steps and steps[-1].end is wait.first else None
+        if wait is not None and cause is not None and wait.key == wait.runs[0].likeness:
+            wait.key, wait.stage = key, cause.stage  # its cause was not known, as in a pruned log
         if wait is not None and (wait.key == key or cause is None):
             wait.runs.append(run)
             wait.end, wait.ending = None, ""

@@ -14,10 +14,10 @@ from ganger.domain.findings.finding import Stage
 from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.times import SECOND
 from ganger.queries.past.lives import Life
-from ganger.queries.story.runs import ON_NODE, PENDING, Run
+from ganger.queries.story.runs import ON_NODE, PENDING, SUCCEEDED, Run
 from ganger.queries.story.steps import Step
 
-_HELD_BACK, _CANNOT_START = "held back", "cannot start"
+_HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
 
 _SEEN_LATE_US: Final = 5 * SECOND
 """An object that is so much older than its first event was created while the log did not follow it."""
@@ -28,21 +28,23 @@ def summary_of_life(
 ) -> str:
     """Return a sentence such as `waited 9d19h, and ran for 3m5s`. The story ends at the time `now`."""
     waited = ran = partly = starts = 0
-    levels, is_running, is_waiting = Counter[str](), False, False
+    levels, is_running, is_waiting, is_off_nodes = Counter[str](), False, False, True
     moments = [
         (at, list(changes)) for at, changes in groupby(sorted(_changes(life, runs, steps)), lambda c: c[0])
     ]
     for (at, changes), (until, _) in pairwise([*moments, (now, [])]):
         for _, name, step in changes:
             levels[name] += step
-        was_running, is_partly_placed = is_running, levels[ON_NODE] > 0 and levels[PENDING] > 0
+        is_partly_placed = levels[ON_NODE] > 0 and levels[PENDING] > 0
         is_running = levels[ON_NODE] > 0 and not levels[_CANNOT_START] and (is_gang or not is_partly_placed)
-        starts += is_running and not was_running
+        starts += is_running and is_off_nodes
+        is_off_nodes = not levels[ON_NODE] or (is_off_nodes and not is_running)
+        is_short = levels[ON_NODE] > 0 and levels[ON_NODE] + levels[SUCCEEDED] < levels[_MINIMUM]
         is_waiting = not is_running and any(levels[each] for each in (PENDING, _HELD_BACK, _CANNOT_START))
         length = max(until - at, 0)
         waited += length * is_waiting
         ran += length * is_running
-        partly += length * is_partly_placed
+        partly += length * (is_partly_placed or is_short)
     late = life.events[0].at - (life.created or life.events[0].at)
     if late >= _SEEN_LATE_US and waited + ran < SECOND:
         return "waits" if is_waiting else "runs" if is_running else "neither waits nor runs"
@@ -74,10 +76,17 @@ def _sentence(waited: int, ran: int, starts: int, *, is_running: bool, is_waitin
 
 
 def _changes(life: Life, runs: Sequence[Run], steps: Sequence[Step]) -> Iterator[tuple[int, str, int]]:
-    """Yield the times at which the number of Pods of a stage, or of waits, goes up or down by one."""
+    """Yield the times at which the number of Pods of a stage, the number of waits, or minCount changes."""
     stages: dict[str, str | None] = {}
     pods = sorted(change for run in runs for change in run.pod_changes)
+    minimum = 0
+    for run in runs:
+        if run.new_minimum is not None:
+            yield run.first.at, _MINIMUM, run.new_minimum - minimum
+            minimum = run.new_minimum
     for _, at, pod, stage in pods:
+        if stage is None and stages.get(pod) == SUCCEEDED:
+            continue
         for name, step in ((stages.get(pod), -1), (stage, 1)):
             if name is not None and stages.get(pod) != stage:
                 yield at, name, step

@@ -18,6 +18,7 @@ from ganger.domain.log import events as ev
 from ganger.queries.story.excerpt import Excerpt
 from ganger.queries.story.story import story_of
 from ganger.queries.why.question import why
+from ganger.replay.exporting.retention import prune
 from ganger.store.engine import open_store
 from ganger.testing.manifests import leaf
 from ganger.worker.clocks import START, VirtualClock
@@ -128,7 +129,7 @@ def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
     assert world.texts()[:3] == [
         "waited 1m20s, and has run for at least 5s",
         "Pod a created; waited 20s: it has scheduling gates",
-        "created: gang, minCount 1; waited 1m: its Pod has scheduling gates",
+        "created: gang, minCount 1; waited 1m: its Pod has scheduling gates; then the gates were removed",
     ]
 
 
@@ -138,10 +139,12 @@ def test_a_composite_has_the_groups_and_pods_below_it(world):
     assert world.texts("CompositePodGroup/default/top") == [
         "waited 1m, and has run for at least 5s",
         "created",
-        "2 PodGroups were created (over 1m)",
-        "3 Pods were created (over 1m); waited 1m: it has too few Pods",
+        "2 PodGroups were created (in 2 rounds over 1m)",
+        "3 Pods were created (in 2 rounds over 1m); waited 1m: it has too few Pods",
         "3 Pods were bound to n",
     ]
+    events = Excerpt(world.cluster, Ref.of("CompositePodGroup/default/top")).entries()
+    assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
 
 
 def test_a_deleted_composite_says_which_quorum_it_lacked(world):
@@ -151,6 +154,40 @@ def test_a_deleted_composite_says_which_quorum_it_lacked(world):
         world.delete(kind, name)
     assert "it needs 2" in before
     assert why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text == before
+
+
+def test_waits_without_an_attempt_are_told_by_cause(world):
+    world.apply(node("n"), group("g", 2), member("a"), wait=600)
+    world.apply(member("b", schedulingGates=[{"name": "example.com/hold"}]), wait=60)
+    world.apply(member("b"), wait=5)
+    assert world.texts()[2] == (
+        "2 Pods were created (over 10m); waited 10m: it has too few Pods; "
+        "waited 1m: 1 of its 2 Pods has scheduling gates; then the gates were removed"
+    )
+
+
+def test_a_gang_below_its_minimum_and_a_new_minimum_are_told(world):
+    world.apply(node("n"), group("g", 2), member("a"), member("b"), wait=60)
+    world.delete(POD, "b", wait=120)
+    world.apply(group("g", 1), wait=60)
+    summary, *rows = world.texts()
+    assert summary == "started at once, and has run for at least 4m; for 2m, only some of its Pods had nodes"
+    assert rows[-1] == "changed: gang, minCount 1"
+
+
+def test_a_wait_whose_beginning_was_pruned_is_one_wait(world):
+    world.apply(node("n", cpu="3"), *(pod(each, cpu="1") for each in ("r1", "r2", "r3")), wait=1)
+    world.apply(group("g", 3), member("a"), member("b"), member("c"), wait=60)
+    world.delete(POD, "r1", wait=60)
+    position = world.cluster.position
+    for name in ("r2", "r3"):
+        world.delete(POD, name, wait=60)
+    prune(world.cluster, position)
+    world.cluster = Cluster.open(world.cluster.log.store, "default", clock=world.clock)
+    summary, *rows = world.texts()
+    (wait,) = (each for each in rows if "attempt" in each)
+    assert wait.startswith("waited at least 2m: Unschedulable: its 3 Pods do not fit; at least ")
+    assert summary.endswith("the log has only some events")
 
 
 MEMBERS, RIVALS = st.sampled_from("abc"), st.sampled_from(["r1", "r2", "r3"])

@@ -1,0 +1,162 @@
+"""Puts a step of a story into words: what happened, how long it took, and what ended it."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from msgspec import UNSET
+
+from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.phrase import Audience, Phrase, Ref
+from ganger.domain.findings.shown import shown_finding
+from ganger.domain.kube.ages import exact_duration
+from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
+from ganger.domain.kube.wording import named, so_many
+from ganger.domain.log import events as ev
+from ganger.queries.past.admissions import Turn
+from ganger.queries.past.lives import Life
+from ganger.queries.story.items import StoryItem
+from ganger.queries.story.past_job import MOST_MOMENTS, PastJob, cause_in
+from ganger.queries.story.rivals import Rivals
+from ganger.queries.story.runs import Run
+from ganger.queries.story.steps import ADMITTED, GREW, STARTED, Step, Unrefused
+
+_LONGEST_QUOTE: Final = 150
+"""Characters of another program's words in a row. Longer ones are only in the details."""
+
+_TOGETHER_US: Final = 10 * SECOND
+
+_LONGEST_REACTION_US: Final = 300 * SECOND
+"""Changes within the first time end a wait together. Another scheduler retries a Pod within the second."""
+
+
+def item_of(
+    step: Step, life: Life, past: PastJob, audience: Audience, on_rivals: Callable[[Rivals], None]
+) -> StoryItem:
+    times, subject = [step, *step.repeats], past.excerpt.ref.subject
+    runs = [run for each in times for run in each.runs]
+    told = step.told if step.stage is not None else runs[0].joined_by(runs[1:])
+    words = past.titles.in_text(told.text(subject, audience.sees), audience.namespace, audience.sees)
+    has_findings = step.stage is not None or (told.is_rejection and told.turn is not Turn.EVICTED)
+    findings, details = past.findings_of(step) if has_findings else None, ""
+    if step.stage is not None:
+        cause, rivals = cause_in(findings or []), Rivals(is_cut_off=len(times) > MOST_MOMENTS)
+        are_in_the_way = cause is not None and cause.is_used_by_others is not False
+        for wait in times[:MOST_MOMENTS] if are_in_the_way or step.ending in (STARTED, GREW) else ():
+            rivals.add(past.rivals_in(wait))
+        rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
+        on_rivals(rivals)
+        details = _joined(words, [audience.text(each) for each in rivals.names()])
+        if cause is not None and cause.summary and (step.attempts or len(words) > _LONGEST_QUOTE):
+            words = ": ".join(filter(None, (told.verdict, audience.text(cause.summary))))
+        text = _wait_text(times, words, rivals, past, audience)
+    else:
+        text = words + _repetitions(told, runs, len(times), audience)
+        if unrefused := [wait for each in times for wait in each.unrefused]:
+            clauses, main = _unrefused_waits(unrefused, past, audience)
+            text, findings = _joined(text, clauses), findings or main
+    return StoryItem(
+        position=step.first.position,
+        time=rfc3339_micro(step.first.at),
+        type=told.first.type,
+        count=sum(len(run.payloads) for run in runs),
+        text=text,
+        uid=life.uid,
+        details=details or UNSET,
+        findings=UNSET if findings is None else tuple(shown_finding(each, audience) for each in findings),
+    )
+
+
+def _unrefused_waits(
+    waits: list[Unrefused], past: PastJob, audience: Audience
+) -> tuple[list[str], list[Finding]]:
+    """Return a clause for each cause of `waits`, and the findings of the last wait or else of the longest."""
+    by_cause: dict[str, list[tuple[Unrefused, list[Finding]]]] = {}
+    findings: list[Finding] = []
+    for number, wait in enumerate(waits):
+        if number < MOST_MOMENTS or wait is waits[-1]:
+            findings = past.findings_in(wait.since.position, wait.end)
+        by_cause.setdefault(cause.code if (cause := cause_in(findings)) else "", []).append((wait, findings))
+
+    def length(wait: Unrefused) -> int:
+        return (past.excerpt.end_time if wait.end is None else wait.end.at) - wait.since.at
+
+    clauses = []
+    for code, alike in by_cause.items():
+        last, findings = alike[-1]
+        waited = (
+            _waited(sum(length(wait) for wait, _ in alike), has_ended=last.end is not None) or "not started"
+        )
+        cause = cause_in(findings)
+        clauses.append(f"{waited}: {audience.text(cause.summary)}" if cause and cause.summary else waited)
+        if (
+            code == "scheduling.gates"
+            and last.end
+            and last.end.type == ev.PodUpdated.__name__
+            and not last.is_last
+        ):
+            clauses.append("then the gates were removed")
+    every = [each for alike in by_cause.values() for each in alike]
+    return clauses, max(every, key=lambda each: (each[0].is_last, length(each[0]), each[0].since.position))[1]
+
+
+def _repetitions(told: Run, runs: list[Run], rounds: int, audience: Audience) -> str:
+    """Return how often or how long `runs`, which are `told` as one, went on."""
+    length = told.last.at - told.first.at
+    if told.is_counted and len(set(told.objects)) > 1:
+        spans = [f"in {rounds} rounds"] * (rounds > 1)
+        spans += [f"over {exact_duration(length)}"] * (len(runs) > 1 and length >= SECOND)
+        return f" ({' '.join(spans)})" if spans else ""
+    times = max(Counter(each for run in runs for each in set(run.objects)).values())
+    if times == 1:
+        return ""
+    by = dict.fromkeys(audience.text((job,)) for run in runs[1:] for job in run.preemptors)
+    again = f"{so_many(times - 1, 'more time')} until {rfc3339(runs[-1].first.at)}"
+    return f" ({again}{f', by {named(list(by))}' if by else ''})"
+
+
+def _wait_text(waits: list[Step], cause: str, rivals: Rivals, past: PastJob, audience: Audience) -> str:
+    """Return `waited 6m49s: CAUSE; 3 failed attempts; …`, for one wait or for several that are alike."""
+    at_least = "at least " if past.lacks_beginning(waits[0]) else ""
+    ends = [past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
+    length = sum(end - wait.first.at for end, wait in zip(ends, waits, strict=True))
+    attempts = sum(wait.attempts for wait in waits)
+    clauses = [at_least + so_many(attempts, "failed attempt")] if attempts else []
+    clauses += map(audience.text, rivals.clauses())
+    if len(waits) > 1:
+        waited = f"waited {len(waits)} times until {rfc3339(ends[-1])}, {exact_duration(length)} in all"
+    elif (waited := _waited(length, has_ended=waits[0].end is not None, at_least=at_least)) or attempts:
+        clauses += map(audience.text, _ending_of(waits[0], rivals))
+    return _joined(f"{waited}: {cause}" if waited else cause, clauses)
+
+
+def _waited(length: int, *, has_ended: bool, at_least: str = "") -> str:
+    verb = f"waited {at_least}" if has_ended else "has waited at least "
+    return verb + exact_duration(length) if length >= SECOND else ""
+
+
+def _joined(words: str, clauses: list[str]) -> str:
+    return "; ".join((words.removesuffix("."), *clauses)) if clauses else words
+
+
+def _ending_of(wait: Step, rivals: Rivals) -> Iterator[Phrase]:
+    """Yield what ended `wait`, if it has ended. A start has the changes after the last rejection."""
+    if wait.end is None:
+        return
+    refused = max(run.last for run in wait.runs).position
+    changes = [each for each in rivals.changes if each.position > refused]
+    newest = max((each.at for each in changes), default=0)
+    is_related = wait.attempts or wait.end.at - newest <= _LONGEST_REACTION_US
+    if wait.ending not in (STARTED, GREW, ADMITTED) or not changes or not is_related:
+        yield (f"then {wait.ending}",)
+        return
+    amounts: dict[str, Counter[str]] = {}
+    for each in changes:
+        if wait.attempts or newest - each.at <= _TOGETHER_US:
+            amounts.setdefault(each.what, Counter())[each.subject] += each.amount
+    said: list[str | Ref] = []
+    for what, subjects in amounts.items():
+        more = f" and {len(subjects) - 1} more" if len(subjects) > 1 else ""
+        verb = what.replace("was ", "were ") if more else what
+        said += (" and " if said else " after ", Ref.of(subjects.most_common(1)[0][0]), f"{more} {verb}")
+    yield wait.ending, *said
