@@ -154,7 +154,8 @@ def full_node(pool: _Pool) -> Iterator[Step]:
         yield _RETRY
         running = waiting
     yield _apply(pool.pod("urgent", priorityClassName=pool.random.choice(["high", "high", "calm"])))
-    yield Overtake(_delete(running) if pool.random.random() < 0.3 else _change(running, "tolerate"))
+    yield Overtake(_delete(running))
+    yield _apply(pool.pod("victim", node=f"{pool.name}-node"))
     yield _RETRY
 
 
