@@ -15,7 +15,7 @@ from ganger.testing.lines import events_of, first_state
 PIECES: Final = (1, 7, 60)
 """How many events are folded at once."""
 
-_MOST_FORKS: Final = 50
+_MOST_FORKS: Final = 200
 """A picture of a State is slow, so a longer log is forked after every few events."""
 
 

@@ -52,12 +52,12 @@ class BesideTheModel(ClusterMachine):
         assert times_told(told) == times_told(recent_events(self.cluster, now=START + TTL_US - 1))
 
 
-def run(machine: type[ClusterMachine], store: Store, *, in_ci: int = 100) -> None:
+def run(machine: type[ClusterMachine], store: Store) -> None:
     on_a_server = store.url.get_backend_name() != "sqlite"
     run_state_machine_as_test(
         lambda: machine(store),
         settings=settings(
-            max_examples=rounds(4, ci=in_ci // 10) if on_a_server else rounds(5, ci=in_ci),
+            max_examples=rounds(4, ci=10) if on_a_server else rounds(5, ci=100),
             stateful_step_count=30,
             suppress_health_check=list(HealthCheck),
         ),
@@ -71,7 +71,7 @@ def test_any_order_of_events(shared_store: Store) -> None:
 
 @pytest.mark.sampled(every=2)
 def test_any_order_of_events_and_configurations(shared_store: Store) -> None:
-    run(ClusterMachine, shared_store, in_ci=40)  # its situations make each log several times as long
+    run(ClusterMachine, shared_store)
 
 
 def test_an_entity_keeps_its_attempts_while_only_a_terminating_pod_is_left() -> None:
