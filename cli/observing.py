@@ -15,8 +15,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
-from ganger.live.advising.missing_rights import summed_up
-from ganger.live.advising.unread_objects import LISTS
+from ganger.live.advising.missing_rights import LISTS, summed_up
 from ganger.live.reading.files import Source, Tally, opened_source
 from ganger.live.reading.following import follow
 from ganger.live.reading.later_list import two_lists

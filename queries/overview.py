@@ -15,8 +15,8 @@ from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, plural, so_many
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden
-from ganger.live.advising.unread_objects import NO_PODS, has_read_pods, recorded_namespaces
+from ganger.live.advising.missing_rights import is_forbidden, recorded_namespaces
+from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.live.jobs.ownership import namespaces_in
 from ganger.live.jobs.registry import READER_OF
 from ganger.live.read_kinds.objects import is_kind_read

@@ -24,6 +24,7 @@ from ganger.domain.state.budgets import Counted
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.chain import Head
 from ganger.store.errors import StoreError, StoreWentBack
@@ -64,8 +65,6 @@ then takes a fraction of a second."""
 WAYPOINT_EVERY = 1_000
 """Events between the snapshots that are saved when a past state is read, so that the next read is faster."""
 
-MANIFESTS_AT_A_TIME = 500
-"""How many manifests of a list are in memory at the same time."""
 
 CLUSTER_NAME = re.compile(r"[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?")
 CLUSTER_NAME_RULE = "must be a lowercase RFC 1123 subdomain, such as 'team-a'"

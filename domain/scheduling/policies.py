@@ -4,12 +4,13 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.branches import branch_of
+from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
 from ganger.domain.scheduling.preemption import (
     Candidates,
@@ -82,3 +83,8 @@ class KubeSchedulerRules(Policy):
 
     def is_released(self, victim: Pod, now: int) -> bool:
         return False
+
+
+def branch_for(state: State, entity: Entity) -> GroupToTry:
+    """What a scheduling cycle would try for the tree `entity`."""
+    return policy_of(state).to_try(state.tree_of(entity), shaped(state, members_of(state, entity)))

@@ -438,3 +438,7 @@ def _extended_requests(spec: dict[str, Any]) -> Iterator[ContainerRequest]:
 def _plain(raw: msgspec.Raw | bytes) -> dict[str, Any]:
     body: dict[str, Any] = msgspec.json.decode(raw)
     return body
+
+
+MANIFESTS_AT_A_TIME = 500
+"""How many manifests of a list are in memory at the same time."""

@@ -1,6 +1,6 @@
-"""The sentences in `lacks` about what an API server forbade: how they are written, read back and summed up.
+"""How much of a cluster its source has read: which namespaces and kinds, and what an API server forbade.
 
-Dumps and logs have these sentences, so their forms must stay readable.
+The sentences in `lacks` say what was forbidden. Dumps and logs have them, so their forms must stay readable.
 """
 
 import re
@@ -81,3 +81,50 @@ def _resources_in(*lacks: str) -> tuple[str, ...]:
         if named := lack.partition(_RULE)[2] or lack.partition(_BY_KUBECTL)[2]:
             found += [lack.partition(" ")[0]] if named.startswith("`") else named.split(", ")
     return tuple(dict.fromkeys(found))
+
+
+LISTS: Final = ("objects", "api")
+"""The kinds of sources that are one moment of a cluster."""
+
+SOME_NAMESPACES: Final = (
+    "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"
+)
+
+
+def recorded_namespaces(state: State) -> set[str] | None:
+    """The namespaces that a recorder with `-n` or a user with few rights is known to have read; else None."""
+    if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
+        return own_namespaces(state) or None
+    return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
+
+
+def _has_asked_server(state: State) -> bool:
+    """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
+    return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
+
+
+def has_listed_all(state: State, kind: Kind) -> bool:
+    """Whether ganger itself has listed all objects of a cluster-wide kind that it always reads."""
+    observed = state.observed
+    if observed is None or not (observed.source == "api" or _has_asked_server(state)):
+        return False
+    return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
+
+
+def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
+    """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
+
+    An API server says what it does not list, and so does `ganger dump`. In other lists, Pods of only one
+    namespace are the sign, which is not certain.
+    """
+    if own_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
+        return True
+    is_told = is_list(state) and _has_asked_server(state)
+    if state.observed is not None and (state.observed.source == "api" or is_told):
+        return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
+    return not for_certain and is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
+
+
+def is_list(state: State) -> bool:
+    """Whether the log has one moment of its cluster, and no past."""
+    return state.observed is not None and set(state.observed.source.split(" and ")) <= set(LISTS)

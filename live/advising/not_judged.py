@@ -11,9 +11,9 @@ from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.live.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
 from ganger.live.advising.unread_kinds import unread_kinds
-from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.live.read_kinds.published_policy import published_policy
 from ganger.worker.cluster import Cluster
 

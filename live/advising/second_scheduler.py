@@ -23,9 +23,9 @@ from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.live.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
 from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
-from ganger.live.advising.unread_objects import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 ATTEMPT_TOLD_WITHIN_US: Final = 10 * SECOND

@@ -6,19 +6,13 @@ A dump can leave some out, and a recording or an audit log can begin after they 
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, Kind
+from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
+from ganger.live.advising.missing_rights import _has_asked_server, is_forbidden, is_list, own_namespaces
 from ganger.worker.cluster import Cluster
 
-LISTS: Final = ("objects", "api")
-"""The kinds of sources that are one moment of a cluster."""
-
-SOME_NAMESPACES: Final = (
-    "only some namespaces are recorded: Pods of others use the Nodes too, and are not known"
-)
 NO_PODS: Final = "no Pod was read: either there is none, or they were left out"
 _SAVE_NODES: Final = "Save them with `kubectl get nodes -o yaml` and give that file, too"
 
@@ -59,50 +53,11 @@ def has_read_pods(cluster: Cluster, state: State) -> bool:
     return is_listed or any(cluster.log.of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
-def recorded_namespaces(state: State) -> set[str] | None:
-    """The namespaces that a recorder with `-n` or a user with few rights is known to have read; else None."""
-    if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
-        return own_namespaces(state) or None
-    return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
-
-
-def _has_asked_server(state: State) -> bool:
-    """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
-    return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
-
-
-def has_listed_all(state: State, kind: Kind) -> bool:
-    """Whether ganger itself has listed all objects of a cluster-wide kind that it always reads."""
-    observed = state.observed
-    if observed is None or not (observed.source == "api" or _has_asked_server(state)):
-        return False
-    return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
-
-
-def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
-    """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
-
-    An API server says what it does not list, and so does `ganger dump`. In other lists, Pods of only one
-    namespace are the sign, which is not certain.
-    """
-    if own_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
-        return True
-    is_told = is_list(state) and _has_asked_server(state)
-    if state.observed is not None and (state.observed.source == "api" or is_told):
-        return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
-    return not for_certain and is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
-
-
 def was_read(cluster: Cluster, state: State, subject: str) -> bool:
     """Whether the log has ever had the Node or group `subject`, such as `Node/n1`, and not only its Pods."""
     kind = subject.partition("/")[0]
     own = f"{kind}Added", f"{kind}Deleted"  # the first may be pruned
     return any(event.type in own for event in cluster.log.history(subject, until=state.position))
-
-
-def is_list(state: State) -> bool:
-    """Whether the log has one moment of its cluster, and no past."""
-    return state.observed is not None and set(state.observed.source.split(" and ")) <= set(LISTS)
 
 
 def gone_nodes(cluster: Cluster, state: State) -> set[str]:

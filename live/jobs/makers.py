@@ -6,19 +6,25 @@ and end with it. An entry also has the uid, since a reader may still ask about a
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, NamedTuple, TypeAlias
-from weakref import WeakKeyDictionary
+from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from ganger.domain.kube.uids import KeptUid
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.live.jobs.owners import Maker
-from ganger.worker.cluster import MANIFESTS_AT_A_TIME, Cluster
 
 ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
 _Known: TypeAlias = dict[int, tuple[KeptUid, Maker]]
 
-_KNOWN: Final[WeakKeyDictionary[State, _Known]] = WeakKeyDictionary()
+
+class LoggedCluster(Protocol):
+    """A current State, and the manifests of its log."""
+
+    @property
+    def state(self) -> State: ...
+
+    def manifests_at(self, positions: Sequence[int], /) -> Mapping[int, Mapping[str, Any]]: ...
 
 
 class Makers(NamedTuple):
@@ -30,7 +36,7 @@ class Makers(NamedTuple):
 
     @classmethod
     def of(
-        cls, cluster: Cluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
+        cls, cluster: LoggedCluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
     ) -> "Makers":
         """For the States of `cluster`, or for a copy which has its own manifests after `forked_at`."""
         return cls(manifests_at or cluster.manifests_at, _known_in(cluster.state), forked_at)
@@ -65,9 +71,10 @@ def _known_in(state: State) -> _Known:
 
     Beyond that, only those of present objects stay. Other threads may change `state` meanwhile.
     """
-    known = _KNOWN.setdefault(state, {})
+    known: _Known = state.remembered(Makers, None, dict)
     kinds: tuple[Mapping[str, Pod | Group], ...] = state.pods, state.groups, state.composites
     if len(known) > 2 * sum(map(len, kinds)):
-        present = (record.manifest for records in kinds for record in list(records.values()))
-        known = _KNOWN[state] = {position: known[position] for position in present if position in known}
+        present = {record.manifest for records in kinds for record in list(records.values())}
+        for position in set(known) - present:
+            known.pop(position, None)
     return known

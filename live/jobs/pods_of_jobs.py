@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
 from typing import Any, Final
-from uuid import NAMESPACE_URL, uuid5
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.uids import uid_for_name
 from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
 from ganger.live.jobs.registry import READER_OF
 
@@ -60,7 +60,7 @@ def pods_in_place_of(manifest: dict[str, Any]) -> list[dict[str, Any]]:
 
 def _pods_of(job: Mapping[str, Any], role: PodRole, *, is_named: bool) -> Iterator[dict[str, Any]]:
     name = f"{name_in(job)}-{role.name.lower()}" if is_named else name_in(job)
-    owner = owner_reference(job, str(uuid5(NAMESPACE_URL, f"{qualified_kind(job)}/{name_in(job)}")))
+    owner = owner_reference(job, uid_for_name(f"{qualified_kind(job)}/{name_in(job)}"))
     place = {"namespace": job["metadata"]["namespace"]} if job["metadata"].get("namespace") else {}
     for index in range(role.number):
         pod = deepcopy(dict(role.template or {}))

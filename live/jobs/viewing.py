@@ -69,9 +69,9 @@ def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChil
     children = every = [_walk(state, child, parts) for child in node.children]
     if reader is not None:
         children = list(reader.current(every))
-        current = {id(child) for child in children}
+        current = {child.part.ref for child in children}
         for child_node, child in zip(node.children, every, strict=True):
-            for past in () if id(child) in current else child_node.below():
+            for past in () if child.part.ref in current else child_node.below():
                 parts.pop(past, None)
     pods = [each for each in node.records if isinstance(each, Pod)]
     pods += (pod for child in children for pod in child.pods)

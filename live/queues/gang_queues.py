@@ -8,7 +8,7 @@ from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Q
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.live.jobs.makers import ManifestsAt
 from ganger.live.jobs.per_state import once_per_state
 from ganger.live.read_kinds.declaration import ReadKind

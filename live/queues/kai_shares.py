@@ -7,7 +7,7 @@ from ganger.domain.quota.gang_queues import GangQueues, summed
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.kai_shares import Shares, fair_shares
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.live.jobs.makers import ManifestsAt
 from ganger.live.jobs.per_state import once_per_state
 from ganger.live.queues.kai import KAI_QUEUES, UNITS, counted

@@ -90,3 +90,7 @@ class ReadKind(NamedTuple):
     def name(self) -> str:
         """What the log and the State call it: `Job.batch`, `ResourceQuota`."""
         return self.kind.qualified
+
+    def __hash__(self) -> int:
+        """Hash only the kind, since lists of fields cannot be hashed."""
+        return self.kind.__hash__()

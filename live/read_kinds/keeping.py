@@ -58,8 +58,6 @@ class Picked(NamedTuple):
 decode_exactly: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 _decode_top: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_heading: Final = msgspec.json.Decoder(_WithMetadata).decode
-_KINDS: Final[dict[int, ReadKind]] = {}
-"""The declarations that the cache knows, by identity: they cannot be hashed."""
 
 
 def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
@@ -81,14 +79,13 @@ def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
     metadata.annotations = {name: written[name] for name in named if name in written} or None
     listed_in = f"{kind.group}/{version or kind.version}".lstrip("/")
     manifest = {"apiVersion": heading.api_version or listed_in, "kind": kind.name, "metadata": metadata}
-    _KINDS[id(declared)] = declared
     parts = _decode_top(text)
     is_managed = declared.if_managed and b'"managedBy"' in bytes(parts.get("spec", b""))
     for name, part in parts.items():
         if name not in manifest and (name in declared.kept or "*" in declared.kept):
             pick = _picked_field if len(part) <= _MOST_CACHED_BYTES else _picked_field.__wrapped__
             left_out = declared.if_managed if name == "status" and not is_managed else ""
-            if (kept := pick(id(declared), name, bytes(part), left_out)) is not None:
+            if (kept := pick(declared, name, bytes(part), left_out)) is not None:
                 manifest[name] = kept
     if declared.derive is not None:
         manifest = declared.derive(metadata.name, text) | manifest  # a dump has derived them already
@@ -143,8 +140,8 @@ def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), de
 
 
 @lru_cache(maxsize=512)
-def _picked_field(identity: int, name: str, text: bytes, left_out: str) -> msgspec.Raw | None:
-    declared, value = _KINDS[identity], decode_exactly(text)
+def _picked_field(declared: ReadKind, name: str, text: bytes, left_out: str) -> msgspec.Raw | None:
+    value = decode_exactly(text)
     if name == "status" and declared.narrow_status is not None and isinstance(value, dict):
         value = declared.narrow_status(value)
     kept = declared.kept[name if name in declared.kept else "*"]

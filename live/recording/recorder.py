@@ -17,7 +17,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.versions.rules import ClusterVersion
 from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched, Payload
-from ganger.live.advising.unread_objects import SOME_NAMESPACES
+from ganger.live.advising.missing_rights import SOME_NAMESPACES
 from ganger.live.api_server.client import ApiClient
 from ganger.live.api_server.errors import RequestRefused
 from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster

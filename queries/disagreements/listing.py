@@ -15,10 +15,10 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.live.advising.adviser import finding_digest
 from ganger.live.advising.logged_advice import advice_in
+from ganger.live.advising.missing_rights import is_list
 from ganger.live.advising.scheduler_verdicts import messages_about, refusal_of
 from ganger.live.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
 from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
-from ganger.live.advising.unread_objects import is_list
 from ganger.queries.disagreements.plain_manifests import Manifest
 from ganger.queries.disagreements.smallest_example import smallest_example
 from ganger.queries.times.moments import Moment

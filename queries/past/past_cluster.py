@@ -22,8 +22,8 @@ from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, rules_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
-from ganger.live.advising.unread_objects import lacks_other_namespaces, was_read
+from ganger.live.advising.missing_rights import is_forbidden, lacks_other_namespaces, own_namespaces
+from ganger.live.advising.unread_objects import was_read
 from ganger.queries.lookup.find import found_in, namespaces_with
 from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
 from ganger.store.chain import StoredEvent

@@ -16,7 +16,8 @@ from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import LISTS, lacks_other_namespaces, unread_nodes
+from ganger.live.advising.missing_rights import LISTS, lacks_other_namespaces
+from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.past.gaps import OVERDUE_US, gap_notes
 from ganger.queries.past.timeline import DAY
 from ganger.queries.report.rows import Capacity, JobRow, Projection

@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, known_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import is_list
+from ganger.live.advising.missing_rights import is_list
 from ganger.queries.past.group_titles import GroupTitles
 from ganger.queries.past.lives import Life
 from ganger.queries.story.excerpt import Excerpt

@@ -23,7 +23,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import is_list
+from ganger.live.advising.missing_rights import is_list
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.waiting.held_gangs import HeldGang, held_gangs
 from ganger.queries.why.case.case import Case

@@ -11,7 +11,7 @@ from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import has_listed_all, lacks_other_namespaces
+from ganger.live.advising.missing_rights import has_listed_all, lacks_other_namespaces
 from ganger.live.jobs.manifests import Section
 from ganger.live.jobs.pods_of_jobs import name_in, qualified_kind
 from ganger.live.jobs.registry import READER_OF

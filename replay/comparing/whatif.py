@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.live.jobs.view import JobView
 from ganger.queries.past.gaps import not_watched_at
 from ganger.queries.times import moments

@@ -1,12 +1,12 @@
 """Uids: whatever is kept is the text that came."""
 
-from uuid import UUID
+from uuid import NAMESPACE_URL, UUID, uuid5
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.uids import kept_uid, uid_text
+from ganger.domain.kube.uids import kept_uid, uid_for_name, uid_text
 
 UUID_TEXT = "0f3b8a52-9c1d-4e7f-8a6b-00c2d4e6f801"
 
@@ -37,3 +37,8 @@ def test_any_text_comes_back_as_it_was(uid: str) -> None:
 )
 def test_what_is_no_canonical_uuid_is_kept_as_text(uid: str) -> None:
     assert kept_uid(uid) == uid
+
+
+@given(st.text())
+def test_the_uid_for_a_name_is_that_of_the_standard_library(name):
+    assert uid_for_name(name) == str(uuid5(NAMESPACE_URL, name))

@@ -9,7 +9,6 @@ from typing import NamedTuple
 from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.explaining.figures import TreeNode, VerdictKind
-from ganger.domain.explaining.proofs.demand import branch_for
 from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
@@ -21,7 +20,7 @@ from ganger.domain.scheduling.findings import shape_findings
 from ganger.domain.scheduling.group_tree import GroupOutcome, run_tree, try_tree
 from ganger.domain.scheduling.nominated_nodes import nominated_row
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policies import branch_for, policy_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State

@@ -4,7 +4,6 @@ from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.proofs.demand import branch_for
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
@@ -18,7 +17,7 @@ from ganger.domain.scheduling.group_tree import (
     try_tree,
 )
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policies import branch_for, policy_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State

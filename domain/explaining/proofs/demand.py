@@ -14,7 +14,7 @@ from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.placements import Running, candidates
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policies import branch_for
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -67,11 +67,6 @@ def need_of(state: State, entity: Entity) -> Need:
     root = branch_for(state, entity)
     need = _need(root)
     return need._replace(needed=max(need.needed, 1)) if root.is_leaf else need
-
-
-def branch_for(state: State, entity: Entity) -> GroupToTry:
-    """What a scheduling cycle would try for the tree `entity`."""
-    return policy_of(state).to_try(state.tree_of(entity), shaped(state, members_of(state, entity)))
 
 
 def _need(branch: GroupToTry) -> Need:

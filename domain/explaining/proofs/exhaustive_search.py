@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ganger.domain.explaining.proofs.demand import Need, branch_for, need_of
+from ganger.domain.explaining.proofs.demand import Need, need_of
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Rows
@@ -20,7 +20,7 @@ from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.scheduling.pod_rules import pod_rules_apply
-from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policies import branch_for, policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 

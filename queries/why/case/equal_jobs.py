@@ -18,8 +18,8 @@ from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.live.advising.missing_rights import is_list
 from ganger.live.advising.scheduler_verdicts import HasManifests, is_labelled
-from ganger.live.advising.unread_objects import is_list
 from ganger.live.creation.refusals import creation_refusal
 from ganger.live.jobs.reader import PodRole
 from ganger.live.jobs.registry import READER_OF

@@ -22,7 +22,7 @@ from ganger.domain.findings.finding import (
     Stage,
 )
 from ganger.domain.findings.harm import SMALLER, ranked_remedies
-from ganger.live.advising.unread_objects import lacks_other_namespaces
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.awaited.ending_jobs import Waiting, may_only_wait, runs_in_turn
 from ganger.queries.why.remedies.judging import cannot_start, tested, through_other_stages

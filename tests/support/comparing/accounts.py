@@ -12,7 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.gpus.counts import total_of
 from ganger.domain.jobs.life import Stage
-from ganger.live.advising.unread_objects import LISTS
+from ganger.live.advising.missing_rights import LISTS
 from ganger.live.jobs.reader import is_active
 from ganger.live.read_kinds.pod_status import trouble_of
 from ganger.live.reporters.kubelet import containers_in

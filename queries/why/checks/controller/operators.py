@@ -13,7 +13,8 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import has_read_pods, lacks_other_namespaces
+from ganger.live.advising.missing_rights import lacks_other_namespaces
+from ganger.live.advising.unread_objects import has_read_pods
 from ganger.live.jobs.operators import OPERATORS, WATCHED, Operator, is_like_operator
 from ganger.live.jobs.per_state import once_per_state
 from ganger.live.jobs.reader import JobPart

@@ -7,7 +7,7 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.state.unread_claims import never_read
-from ganger.live.advising.unread_objects import has_listed_all
+from ganger.live.advising.missing_rights import has_listed_all
 from ganger.live.creation.missing_pods import MissingPods
 from ganger.live.creation.refusals import CreationRefusal
 from ganger.queries.why.case.case import Case

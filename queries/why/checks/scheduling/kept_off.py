@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator
 
 from ganger.domain.explaining.avoided_nodes import avoided_nodes, leave_out_avoided
-from ganger.domain.explaining.proofs.demand import branch_for
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import duration
@@ -21,7 +20,7 @@ from ganger.domain.scheduling.gpu.reservations import for_others
 from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policies import branch_for, policy_of
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity

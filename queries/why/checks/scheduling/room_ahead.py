@@ -12,9 +12,10 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP
+from ganger.live.advising.missing_rights import lacks_other_namespaces
 from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide
 from ganger.live.advising.unread_kinds import about_unread, unread_kinds
-from ganger.live.advising.unread_objects import lacks_other_namespaces, unread_nodes
+from ganger.live.advising.unread_objects import unread_nodes
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.case.kueue.lookup import queued_workload
 from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing

@@ -4,7 +4,7 @@ from typing import Final
 
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Quoted
-from ganger.live.advising.unread_objects import is_list
+from ganger.live.advising.missing_rights import is_list
 from ganger.live.reporters import kubelet
 from ganger.queries.why.case.case import Case
 from ganger.queries.why.checks.pod_faults import PodFault, advice
