@@ -1,1 +1,0 @@
-"""Real clusters: what an API server says of its objects, taken as it is."""

@@ -1,1 +1,0 @@
-"""Questions about a cluster's log: why, history, diff, Kubernetes Events."""
