@@ -14,11 +14,11 @@ found = sorted(path.parent.name for path in Path().glob("*/__init__.py"))
 folders = {
     name if name in TOP_LEVEL else f"ganger.{name}": name for name in found if name not in NOT_INSTALLED
 }
+links = [f"{name}{below}" for name in found if name not in TOP_LEVEL for below in ("", ".*")]
 subpackages = [
     f"{package}.{name}"
     for package, folder in folders.items()
-    if package != "ganger"  # its subfolders are the links
-    for name in find_namespace_packages(folder)
+    for name in find_namespace_packages(folder, exclude=links if package == "ganger" else ())
 ]
 
 setup(packages=[*folders, *subpackages], package_dir=folders)

@@ -20,13 +20,13 @@ from ganger.api.metrics import Metrics
 from ganger.api.pages.kept_answers import KeptAnswers
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
-from ganger.queries.why.kept_help import KeptHelp
-from ganger.replay.comparing.tried_help import HelpTrials
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import Health, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from ganger.whatif.tried_help import HelpTrials
+from ganger.why.kept_help import KeptHelp
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 from ganger.worker.loop import LIVE, Worker

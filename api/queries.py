@@ -11,7 +11,7 @@ from ganger.api.errors import bad_value
 from ganger.domain.errors import Expired
 from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.state import State
-from ganger.queries.times.moments import FORMS, Moment, moment_of, time_of
+from ganger.history.times.moments import FORMS, Moment, moment_of, time_of
 from ganger.worker.cluster import Cluster
 
 AT = f"as of {FORMS}; now if left out"

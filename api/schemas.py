@@ -16,21 +16,21 @@ from pydantic.alias_generators import to_camel
 from ganger.api.event_schemas import EVENT, schemas_of_events, with_renamed
 from ganger.api.field_descriptions import REFERENCE, described_schemas
 from ganger.api.replies import JSON
-from ganger.domain.explaining.difference import StateDifference
-from ganger.domain.explaining.node_map.parts import NodeMap
-from ganger.domain.explaining.queue_listing import QueueListing
+from ganger.domain.describing.difference import StateDifference
+from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
-from ganger.queries.disagreements.listing import DisagreementList
-from ganger.queries.overview_items import UnstartedJobs
-from ganger.queries.past.log_pages import LoggedEvent, LogItem, LogPage
-from ganger.queries.past.timeline import Timeline
-from ganger.queries.quota.listing import QuotaListing
-from ganger.queries.report.totals import Report
-from ganger.queries.story.items import StoryPage
-from ganger.queries.why.answer.explanation import Brief, Explanation
-from ganger.replay.comparing.tried_help import TriedHelp
-from ganger.replay.comparing.whatif import WhatIf
+from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
+from ganger.history.timeline import Timeline
 from ganger.replay.replay import ReplayResult
+from ganger.report.totals import Report
+from ganger.whatif.tried_help import TriedHelp
+from ganger.whatif.whatif import WhatIf
+from ganger.why.answer.explanation import Brief, Explanation
+from ganger.why.disagreements.listing import DisagreementList
+from ganger.why.explaining.node_map.parts import NodeMap
+from ganger.why.overview_items import UnstartedJobs
+from ganger.why.quota.listing import QuotaListing
+from ganger.why.story.items import StoryPage
 
 
 class RequestBody(BaseModel):

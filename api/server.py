@@ -23,8 +23,8 @@ from ganger.api.idle_connections import Connection, Idle
 from ganger.api.listening import listen, url_of
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import add_scheduler
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.record.progress import RecorderProgress
+from ganger.schedule.figures import SchedulerFigures
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster

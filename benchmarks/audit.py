@@ -17,19 +17,19 @@ from typing import Final
 from benchmarks.harness import Row
 from benchmarks.sample_logs import BORN, sample_log
 from benchmarks.workbench import gang
-from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Draft
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import FORMAT
-from ganger.queries.past.history import history
-from ganger.queries.past.timeline import DAY, timeline
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.question import why
+from ganger.history.history import history
+from ganger.history.timeline import DAY, timeline
+from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
+from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

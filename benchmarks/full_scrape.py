@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 from benchmarks.busy_store import scheduled
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.why.waiting.by_cause import JobsByCause
 
 
 def print_scrape(file: str) -> None:

@@ -15,7 +15,7 @@ from benchmarks.workbench import scratch_store
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters, Existing
 from ganger.domain.kube.kinds import NODE
-from ganger.queries.past.history import events_of
+from ganger.history.history import events_of
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock

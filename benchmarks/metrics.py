@@ -8,12 +8,12 @@ from tempfile import TemporaryDirectory
 
 from benchmarks.busy_dump import write_dump
 from benchmarks.harness import THE_COST, Row, median_ratio
-from ganger.live.observing.observer import Observation, Observer
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.overview import overview_at
-from ganger.queries.waiting.by_cause import JobsByCause
+from ganger.domain.observing.observer import Observation, Observer
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.store.engine import open_store
+from ganger.why.overview import overview_at
+from ganger.why.waiting.by_cause import JobsByCause
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

@@ -17,10 +17,10 @@ from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
 from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
-from ganger.replay.planning.load import QueueChange, Workload, load_of_trace
-from ganger.replay.planning.run import run_load
-from ganger.replay.simulating.trace_jobs import QUEUE
-from ganger.replay.simulating.traces import Trace
+from ganger.plan.load import QueueChange, Workload, load_of_trace
+from ganger.plan.run import run_load
+from ganger.simulate.trace_jobs import QUEUE
+from ganger.simulate.traces import Trace
 from reference.gpu_policy import made_up_trace, waits_of
 
 JOBS, NODES = 5_000, 100

@@ -9,9 +9,9 @@ from msgspec.structs import asdict
 from benchmarks.harness import Row
 from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
-from ganger.replay.planning.load import Load, load_of_trace
-from ganger.replay.planning.run import run_load
-from ganger.replay.simulating.traces import Trace, read_trace
+from ganger.plan.load import Load, load_of_trace
+from ganger.plan.run import run_load
+from ganger.simulate.traces import Trace, read_trace
 from reference.gpu_policy import made_up_trace
 
 _OF_THE_DEMO = Path(__file__).parent.parent / "examples" / "traces" / "acme-kalos-2023"

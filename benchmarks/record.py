@@ -26,9 +26,9 @@ from benchmarks.harness import THE_COST, Row
 from benchmarks.listed_pods import JOB, LIFE, name_of
 from benchmarks.workbench import cpu_s, peak_mib, serving
 from ganger.domain.kube.kinds import POD
-from ganger.queries.why.question import why
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 

@@ -16,8 +16,8 @@ from pathlib import Path
 from benchmarks.harness import THE_COST, Row
 from benchmarks.sample_logs import folded, gpu_jobs
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of
+from ganger.report.projection import projection_of
+from ganger.report.report import report_of
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots

@@ -17,8 +17,8 @@ from ganger.cli.main import run as ganger
 from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, Settings
 from ganger.domain.admission.documents import read_documents
-from ganger.replay.simulating.simulate import SimulationSummary, simulate
-from ganger.replay.simulating.traces import read_trace
+from ganger.simulate.simulate import SimulationSummary, simulate
+from ganger.simulate.traces import read_trace
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.loop import Worker
 

@@ -8,26 +8,26 @@ Each name is imported when it is first used, since every `ganger` command import
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from ganger.cli.library.opened_cluster import OpenedCluster as OpenedCluster
-    from ganger.cli.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.domain.errors import GangerError as GangerError
-    from ganger.queries.past.log_pages import LogPage as LogPage
-    from ganger.queries.report.totals import Report as Report
-    from ganger.queries.story.items import StoryPage as StoryPage
-    from ganger.queries.why.answer.explanation import Explanation as Explanation
-    from ganger.replay.comparing.whatif import WhatIf as WhatIf
+    from ganger.history.log_pages import LogPage as LogPage
+    from ganger.library.opened_cluster import OpenedCluster as OpenedCluster
+    from ganger.library.opening import open as open  # noqa: A004 - as in `gzip.open`
     from ganger.replay.replay import ReplayResult as ReplayResult
+    from ganger.report.totals import Report as Report
+    from ganger.whatif.whatif import WhatIf as WhatIf
+    from ganger.why.answer.explanation import Explanation as Explanation
+    from ganger.why.story.items import StoryPage as StoryPage
 
 _MODULES = {
-    "Explanation": "ganger.queries.why.answer.explanation",
+    "Explanation": "ganger.why.answer.explanation",
     "GangerError": "ganger.domain.errors",
-    "LogPage": "ganger.queries.past.log_pages",
-    "OpenedCluster": "ganger.cli.library.opened_cluster",
+    "LogPage": "ganger.history.log_pages",
+    "OpenedCluster": "ganger.library.opened_cluster",
     "ReplayResult": "ganger.replay.replay",
-    "Report": "ganger.queries.report.totals",
-    "StoryPage": "ganger.queries.story.items",
-    "WhatIf": "ganger.replay.comparing.whatif",
-    "open": "ganger.cli.library.opening",
+    "Report": "ganger.report.totals",
+    "StoryPage": "ganger.why.story.items",
+    "WhatIf": "ganger.whatif.whatif",
+    "open": "ganger.library.opening",
 }
 
 if not TYPE_CHECKING:  # else a type checker would accept any name

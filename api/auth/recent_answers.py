@@ -3,7 +3,7 @@
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
-from ganger.queries.bounded_store import BoundedStore
+from ganger.why.bounded_store import BoundedStore
 
 Value = TypeVar("Value")
 

@@ -19,9 +19,9 @@ from ganger.api.auth.access import Account, Unauthorized
 from ganger.api.auth.recent_answers import RecentAnswers
 from ganger.api.auth.rights import PathRight, Right, right_to_see
 from ganger.api.errors import ServiceUnavailable
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import ClusterError, RequestRefused
-from ganger.live.api_server.kubeconfig import Access
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import ClusterError, RequestRefused
+from ganger.sources.api_server.kubeconfig import Access
 from ganger.worker.clocks import steady_us
 
 KEEP_US: Final = 10_000_000

@@ -12,7 +12,7 @@ from ganger.api.auth.reviews import Reviews
 from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, ServerOptions
 from ganger.api.auth.token_file import TokenFile
 from ganger.domain.errors import GangerError
-from ganger.live.api_server.opening import find_access
+from ganger.sources.api_server.opening import find_access
 
 log = logging.getLogger("ganger.auth")
 

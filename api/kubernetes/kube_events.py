@@ -17,10 +17,10 @@ from ganger.api.kubernetes.selectors import (
 )
 from ganger.api.queries import check_reached
 from ganger.domain.admission.label_selectors import selects
-from ganger.domain.explaining.kube_events import KubeEvent
+from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import not_found
-from ganger.queries.past.kube_events import as_core, as_events_k8s_io, events_about, recent_events
-from ganger.queries.times.moments import Moment
+from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, recent_events
+from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
 

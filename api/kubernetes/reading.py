@@ -11,7 +11,7 @@ from ganger.api.kubernetes.selectors import parse_fields, parse_labels
 from ganger.api.queries import AT, MOST_INT64, check_reached, moment
 from ganger.domain.kube.kinds import not_found
 from ganger.domain.state.state import State
-from ganger.queries.times.moments import Moment
+from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
 

@@ -13,9 +13,9 @@ from ganger.api.kubernetes.reading import View
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.replies import json_reply
 from ganger.domain.kube.kinds import Kind
-from ganger.queries.tables.printer_columns import Header, table_of
-from ganger.queries.tables.status_words import Shown, key_of
-from ganger.queries.tables.table_facts import Facts, facts_in, has_facts
+from ganger.tables.printer_columns import Header, table_of
+from ganger.tables.status_words import Shown, key_of
+from ganger.tables.table_facts import Facts, facts_in, has_facts
 from ganger.worker.cluster import Cluster
 
 _META: Final = "meta.k8s.io/v1"

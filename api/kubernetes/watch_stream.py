@@ -18,7 +18,7 @@ from ganger.api.kubernetes.listing import Selection, is_selected
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.log_stream import PASSING, RETRY_S, Tail
 from ganger.domain.errors import Expired, GangerError
-from ganger.queries.past.changes import Changes, ObjectVersions
+from ganger.history.changes import Changes, ObjectVersions
 from ganger.store.errors import StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_body

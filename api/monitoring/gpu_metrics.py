@@ -18,12 +18,12 @@ from prometheus_client.utils import floatToGoString
 from ganger.domain.gpus.cards import Gpus, as_number
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import CURRENT
-from ganger.queries.report.rows import JobRow, Period
-from ganger.queries.report.shared_claims import with_claims_divided
+from ganger.report.rows import JobRow, Period
+from ganger.report.shared_claims import with_claims_divided
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.queries.report.tracker import JobTracker
+    from ganger.report.tracker import JobTracker
 
 IsNamed = Callable[[str, str], bool]
 """Whether the reader may learn the name of a namespace, given after that of its cluster."""
@@ -73,7 +73,7 @@ class GpuUsage:
             raise
 
     def _follow(self) -> None:
-        from ganger.queries.report.tracker import JobTracker  # slow to import
+        from ganger.report.tracker import JobTracker  # slow to import
 
         log = self.cluster.log
         after, head = max(self._position, log.begins_after()), log.head().position

@@ -27,7 +27,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.queries.waiting.by_cause import JobsByCause, JobWithCause
+    from ganger.why.waiting.by_cause import JobsByCause, JobWithCause
 
 _PREFIX: Final = "ganger_unstarted_"
 _LABELS: Final = ("cluster", "namespace", "stage", "code", "outlook")
@@ -93,7 +93,7 @@ class JobMetrics:
         name = cluster.log.stream
         try:
             if name not in self._followed and cluster.is_observed:
-                from ganger.queries.waiting.by_cause import JobsByCause  # slow to import
+                from ganger.why.waiting.by_cause import JobsByCause  # slow to import
 
                 self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
             if followed := self._followed.get(name):

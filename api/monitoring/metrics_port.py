@@ -19,8 +19,8 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.recorder_probes import why_not_live, why_not_ready
 from ganger.api.monitoring.scheduler_metrics import metrics_of
-from ganger.live.recording.progress import Figures, RecorderProgress
-from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.record.progress import Figures, RecorderProgress
+from ganger.schedule.figures import SchedulerFigures
 
 
 def metrics_app(

@@ -8,7 +8,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from ganger.domain.log.events import AGREES, DIFFERS, NOT_JUDGED
-from ganger.live.recording.progress import Figures, RecorderProgress
+from ganger.record.progress import Figures, RecorderProgress
 
 _PREFIX: Final = "ganger_recorder_"
 

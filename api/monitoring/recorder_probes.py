@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from ganger.live.recording.progress import Figures
+from ganger.record.progress import Figures
 
 HANGS_AFTER_S: Final = 600
 READY_WITHIN_S: Final = 60

@@ -10,8 +10,8 @@ from prometheus_client.registry import Collector
 from ganger.api.metrics import Metrics
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, GroupAttempted
 from ganger.domain.state.state import State
-from ganger.live.recording.obstacles import Reason
-from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.record.obstacles import Reason
+from ganger.schedule.figures import SchedulerFigures
 
 _VICTIMS: Final = [2**i for i in range(7)]
 

@@ -16,11 +16,11 @@ from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.timeline_chart import levels_of, resources_in
 from ganger.api.pages.words import CARDS, JOBS
 from ganger.domain.kube.resources import CPU
-from ganger.queries.past.backlog_in_time import Level, cards_at, jobs_at
-from ganger.queries.past.gpus_in_time import guessed_in, moments_with_gpus
-from ganger.queries.past.timeline import TimelineMoment
-from ganger.queries.report.projection import Unfinished
-from ganger.queries.report.rows import Projection
+from ganger.history.timeline import TimelineMoment
+from ganger.report.backlog_in_time import Level, cards_at, jobs_at
+from ganger.report.gpus_in_time import guessed_in, moments_with_gpus
+from ganger.report.projection import Unfinished
+from ganger.report.rows import Projection
 
 
 class ChartView(NamedTuple):

@@ -8,16 +8,16 @@ from typing import Final, NamedTuple
 from ganger.api.pages.bars import BarChart, BarRow, Period
 from ganger.api.pages.links import Links
 from ganger.api.pages.time_axis import percent_of, ticks
-from ganger.domain.explaining.figures import title
+from ganger.domain.describing.figures import title
 from ganger.domain.findings.finding import WAIT_FOR_JOBS
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import named, so_many
-from ganger.queries.past.timeline import ResourceInTime
-from ganger.queries.tables.dumping import dump
-from ganger.replay.comparing.tried_help import AffectedJob, TriedHelp
-from ganger.replay.forking.courses import JobCourse, StartInFork
+from ganger.history.timeline import ResourceInTime
+from ganger.tables.dumping import dump
+from ganger.whatif.forking.courses import JobCourse, StartInFork
+from ganger.whatif.tried_help import AffectedJob, TriedHelp
 
 MOST_SHOWN: Final = 10
 """Of the jobs that gain, of those that lose, and of the manifests."""

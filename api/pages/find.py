@@ -13,10 +13,10 @@ from ganger.api.pages.links import ROOT, Links
 from ganger.api.queries import state_in
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.lookup.named_like import similar_objects
-from ganger.queries.lookup.search import search
-from ganger.queries.times.moments import is_moment
-from ganger.queries.times.written_times import AGE
+from ganger.history.lookup.named_like import similar_objects
+from ganger.history.lookup.search import search
+from ganger.history.times.moments import is_moment
+from ganger.history.times.written_times import AGE
 from ganger.store.catalog import stream_names, stream_summaries
 from ganger.worker.cluster import Cluster
 

@@ -24,13 +24,13 @@ from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import summed_up
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.past.group_titles import GroupTitles
-from ganger.queries.past.timeline import DAY
-from ganger.queries.quota.tree import has_queues
-from ganger.queries.times.moments import FORMS, Moment, is_moment, written_in_utc
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.domain.workloads.read_scope import summed_up
+from ganger.history.gaps import not_watched_at
+from ganger.history.group_titles import GroupTitles
+from ganger.history.timeline import DAY
+from ganger.history.times.moments import FORMS, Moment, is_moment, written_in_utc
+from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_code
 

@@ -9,10 +9,10 @@ from ganger.api.pages.words import amount_with_unit, name_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.queries.past.holding import SCHEDULED, NodesHeld, next_start
-from ganger.queries.past.timeline import LEAST_POINTS, timeline
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.history.holding import SCHEDULED, NodesHeld, next_start
+from ganger.history.timeline import LEAST_POINTS, timeline
+from ganger.history.times.moments import Moment
+from ganger.why.answer.explanation import Explanation
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 12

@@ -16,17 +16,17 @@ from ganger.api.pages.longest_waits import waits_of_log
 from ganger.api.pages.paging import page_of
 from ganger.api.pages.sorting import sorted_by
 from ganger.api.routers.overview import seen_overview
-from ganger.domain.explaining.waiting.contention import started
+from ganger.domain.describing.contention import started
 from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, gpu_noun, number_of
-from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_gpus import gpus_of_pods
-from ganger.queries.why.checks.started import counts_of
+from ganger.why.case.case import Case
+from ganger.why.case.job_gpus import gpus_of_pods
+from ganger.why.checks.started import counts_of
+from ganger.why.overview_items import UnstartedJob, UnstartedJobs
 
 JOBS: Final = 50
 """Most jobs on one page."""

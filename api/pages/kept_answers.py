@@ -4,9 +4,9 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from ganger.queries.bounded_store import BoundedStore
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.rows import Projection
+from ganger.report.projection import projection_of
+from ganger.report.rows import Projection
+from ganger.why.bounded_store import BoundedStore
 from ganger.worker.cluster import Cluster
 
 _LISTS: Final = 4

@@ -12,9 +12,9 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.queries.past.job_progress import JobProgress
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.history.job_progress import JobProgress
+from ganger.why.answer.explanation import Explanation
 
 
 class KeyFigure(NamedTuple):

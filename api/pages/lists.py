@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
 from ganger.api.pages.paging import Pager, page_of
-from ganger.domain.explaining.queue_listing import BINDING
+from ganger.domain.describing.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State

@@ -14,10 +14,10 @@ from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import gpu_figure, gpu_noun
-from ganger.queries.past.timeline import DAY
-from ganger.queries.report.projection import Unfinished
-from ganger.queries.report.rows import JobRow
-from ganger.queries.times.time_window import TimeWindow, until_now
+from ganger.history.time_window import TimeWindow, until_now
+from ganger.history.timeline import DAY
+from ganger.report.projection import Unfinished
+from ganger.report.rows import JobRow
 from ganger.worker.cluster import Cluster
 
 _LONGEST: Final = 10

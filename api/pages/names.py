@@ -14,9 +14,9 @@ from ganger.api.pages.links import Links
 from ganger.api.pages.words import with_gpus, with_times
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD_GROUP, WORKLOAD
-from ganger.live.jobs.registry import READERS
-from ganger.queries.past.group_titles import GroupTitles
-from ganger.queries.why.case.case import SCHEDULED_KINDS
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.history.group_titles import GroupTitles
+from ganger.why.case.case import SCHEDULED_KINDS
 
 _WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
 

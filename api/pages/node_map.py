@@ -7,15 +7,15 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.api.pages.frame import PageFrame
-from ganger.domain.explaining.figures import LogMoment, ObjectRef
-from ganger.domain.explaining.node_map.mapping import node_map
-from ganger.domain.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
-from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.past.group_titles import GroupTitles
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.planned_pods import planned
+from ganger.history.group_titles import GroupTitles
+from ganger.why.answer.explanation import Explanation
+from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import planned
+from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
+from ganger.why.explaining.topology_domains import kind_of_domain
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16

@@ -25,8 +25,8 @@ from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.wording import gpu_figure, number_of
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.queries.tables.node_use import STATES, NodeUse, use_of_nodes
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.tables.node_use import STATES, NodeUse, use_of_nodes
 from ganger.worker.cluster import Cluster
 
 NODES: Final = 100

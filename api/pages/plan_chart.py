@@ -15,10 +15,10 @@ from ganger.api.pages.templating import part
 from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.plan import Plan
-from ganger.replay.planning.run import Run
-from ganger.replay.planning.verdict import Enough
+from ganger.plan.goal import Goal
+from ganger.plan.plan import Plan
+from ganger.plan.run import Run
+from ganger.plan.verdict import Enough
 
 _TITLES: Final = {"mean": "mean", "p95": "p95", "max": "longest", "gpu_weighted": "GPU-weighted"}
 _LINEAR_S: Final = 5

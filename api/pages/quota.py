@@ -13,8 +13,8 @@ from ganger.api.pages.live import WHOLE_CLUSTER
 from ganger.api.pages.paging import page_of
 from ganger.api.queries import state_apart
 from ganger.api.tenants.answers import sight_of
-from ganger.queries.quota.listing import FEW_JOBS, QuotaQueue, with_depths
-from ganger.queries.quota.tree import part_of, quota_of
+from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, with_depths
+from ganger.why.quota.tree import part_of, quota_of
 
 QUEUES: Final = 25
 JOBS: Final = 50

@@ -24,12 +24,12 @@ from ganger.api.queries import state_in, time
 from ganger.api.routers.report import ONLY_SEEN
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.queries.report.projection import Unfinished, projection_of
-from ganger.queries.report.report import report_of
-from ganger.queries.report.summary import percent, summary_of
-from ganger.queries.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, check_grouping, label_in
-from ganger.queries.times.moments import FORMS, is_moment, written_in_utc
-from ganger.queries.times.time_window import TimeWindow, until_now
+from ganger.history.time_window import TimeWindow, until_now
+from ganger.history.times.moments import FORMS, is_moment, written_in_utc
+from ganger.report.projection import Unfinished, projection_of
+from ganger.report.report import report_of
+from ganger.report.summary import percent, summary_of
+from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, check_grouping, label_in
 from ganger.worker.cluster import Cluster
 
 _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}

@@ -12,9 +12,9 @@ from ganger.api.pages.time_axis import Tick, percent_of, ticks
 from ganger.api.pages.words import short_time
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.past.timeline import round_step
-from ganger.queries.report.rows import Projection
-from ganger.queries.report.series import series_of
+from ganger.history.timeline import round_step
+from ganger.report.rows import Projection
+from ganger.report.series import series_of
 
 _COLUMNS: Final = 200
 _NAMED: Final = 6

@@ -9,8 +9,8 @@ from ganger.api.errors import bad_value
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import page_of
 from ganger.domain.kube.ages import duration_of_seconds
-from ganger.queries.report.summary import readable_hours
-from ganger.queries.report.totals import GROUPINGS, GroupBy, Report, ReportGroup
+from ganger.report.summary import readable_hours
+from ganger.report.totals import GROUPINGS, GroupBy, Report, ReportGroup
 
 GROUPS: Final = 20
 """Most rows on one page."""

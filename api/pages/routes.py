@@ -9,6 +9,7 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
+from ganger.advising.logged_advice import newest_decisions
 from ganger.api.auth.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
@@ -38,8 +39,8 @@ from ganger.api.pages.would_help import help_part, help_values
 from ganger.api.queries import state_for, state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
+from ganger.domain.describing.figures import VerdictKind, title
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.figures import VerdictKind, title
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
 from ganger.domain.kube.kinds import (
@@ -51,18 +52,17 @@ from ganger.domain.kube.kinds import (
     known_kind,
     not_found,
 )
-from ganger.live.advising.logged_advice import newest_decisions
-from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.past.history import Entry, decision_of, entries, events_of
-from ganger.queries.past.job_progress import JobProgress, last_phases, progress_of
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.job_in_time import job_in_time
-from ganger.queries.times.time_window import gang_in_time
-from ganger.queries.why.answer.explanation import LEVELS, Explanation
-from ganger.queries.why.case.case import SCHEDULED_KINDS
-from ganger.queries.why.kept_help import HelpQuestion, served_budget
-from ganger.queries.why.question import why, why_job
+from ganger.history.history import Entry, decision_of, entries, events_of
+from ganger.history.job_progress import JobProgress, last_phases, progress_of
+from ganger.history.lookup.named_jobs import JobFinder
+from ganger.history.time_window import gang_in_time
 from ganger.store.catalog import stream_names
+from ganger.why.answer.explanation import LEVELS, Explanation
+from ganger.why.case.case import SCHEDULED_KINDS
+from ganger.why.kept_help import HelpQuestion, served_budget
+from ganger.why.question import why, why_job
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.job_in_time import job_in_time
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 200

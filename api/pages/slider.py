@@ -18,9 +18,9 @@ from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.timeline_chart import chart_of, column_starts, marks_of, shown_column
 from ganger.api.pages.words import exact_moment
 from ganger.api.queries import time, under_either_name
-from ganger.queries.past.timeline import moments_at
-from ganger.queries.report.projection import Unfinished
-from ganger.queries.times.time_window import GangInTime, TimeWindow, until_now, window_of_log
+from ganger.history.time_window import GangInTime, TimeWindow, until_now, window_of_log
+from ganger.history.timeline import moments_at
+from ganger.report.projection import Unfinished
 from ganger.worker.cluster import Cluster
 
 _NO_WINDOW: dict[str, str | None] = dict.fromkeys(("since", "until", "from", "to"))

@@ -3,8 +3,8 @@
 from typing import Final, Literal, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Stage
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.answer.headline import findings_to_tell
+from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.headline import findings_to_tell
 
 Tone = Literal["good", "bad", "held", "plain"]
 

@@ -8,9 +8,9 @@ from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import page_of
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.story.excerpt import Edge, Excerpt
-from ganger.queries.story.rivals import Rivals
-from ganger.queries.story.story import story_of
+from ganger.why.story.excerpt import Edge, Excerpt
+from ganger.why.story.rivals import Rivals
+from ganger.why.story.story import story_of
 from ganger.worker.cluster import Cluster
 
 ITEMS: Final = 100

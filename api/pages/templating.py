@@ -17,10 +17,10 @@ from ganger.api.pages.stages import stages_of, tone_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
-from ganger.queries.past.history import Entry
-from ganger.queries.tables.unsafe_characters import visible
-from ganger.queries.why.answer import headline as answer
-from ganger.queries.why.answer.wait_lines import tried_when, waiting_line
+from ganger.history.history import Entry
+from ganger.tables.unsafe_characters import visible
+from ganger.why.answer import headline as answer
+from ganger.why.answer.wait_lines import tried_when, waiting_line
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))

@@ -10,11 +10,11 @@ from ganger.api.pages.words import CARDS, JOBS, short_time, unit
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import gpu_figure, so_many
-from ganger.queries.past.backlog_in_time import Level
-from ganger.queries.past.holding import AttemptInTime
-from ganger.queries.past.timeline import ResourceInTime, TimelineMoment, round_step
-from ganger.queries.times.moments import Moment
-from ganger.queries.times.time_window import TimeWindow
+from ganger.history.holding import AttemptInTime
+from ganger.history.time_window import TimeWindow
+from ganger.history.timeline import ResourceInTime, TimelineMoment, round_step
+from ganger.history.times.moments import Moment
+from ganger.report.backlog_in_time import Level
 
 HEIGHT: Final = 100
 """The height of the chart in its own units, which are percent. A column is one unit wide."""

@@ -8,7 +8,7 @@ from markupsafe import Markup, escape
 
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import rfc3339_micro, without_zeros
-from ganger.queries.past.timeline import GPU_CARDS
+from ganger.history.timeline import GPU_CARDS
 
 CARDS: Final = "gpu-cards"
 """Stands for the `gpus` of a timeline where a resource is chosen."""

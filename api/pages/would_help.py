@@ -16,11 +16,11 @@ from ganger.api.queries import state_in
 from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.finding import WAIT_FOR_JOBS
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.answer.headline import headline_of, remedies_of
-from ganger.queries.why.kept_help import HelpQuestion, change_names
-from ganger.queries.why.question import why
-from ganger.replay.comparing.tried_help import changes_to_try
+from ganger.whatif.tried_help import changes_to_try
+from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.headline import headline_of, remedies_of
+from ganger.why.kept_help import HelpQuestion, change_names
+from ganger.why.question import why
 
 router = page_router()
 

@@ -8,6 +8,7 @@ import msgspec
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
+from ganger.advising.logged_advice import ADVISED, newest_decisions
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import ScanRoute
 from ganger.api.errors import bad_value
@@ -16,11 +17,10 @@ from ganger.api.replies import bytes_reply, item, items_body
 from ganger.api.schemas import AttemptPage, AttemptRecord, answers
 from ganger.api.subjects import subject_of
 from ganger.api.tenants.answers import sight_of
+from ganger.domain.describing.event_summaries import OUTCOMES
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.event_summaries import OUTCOMES
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
-from ganger.live.advising.logged_advice import ADVISED, newest_decisions
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster

@@ -10,10 +10,10 @@ from ganger.api.concurrency_limits import SlotRoute
 from ganger.api.queries import From, To, edge, under_either_name
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
+from ganger.domain.describing.difference import StateDifference
 from ganger.domain.errors import BadRequest
-from ganger.domain.explaining.difference import StateDifference
-from ganger.queries.past.diff import compare
-from ganger.queries.times.moments import FORMS
+from ganger.history.diff import compare
+from ganger.history.times.moments import FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

@@ -10,8 +10,8 @@ from ganger.api.concurrency_limits import ScanRoute
 from ganger.api.queries import edge
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
-from ganger.queries.disagreements.listing import DisagreementList, disagreements
-from ganger.queries.times.moments import FORMS
+from ganger.history.times.moments import FORMS
+from ganger.why.disagreements.listing import DisagreementList, disagreements
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
 

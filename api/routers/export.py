@@ -16,7 +16,7 @@ from ganger.api.queries import edge
 from ganger.api.routers.log import LINES
 from ganger.api.schemas import Head, answers
 from ganger.domain.errors import NotFound
-from ganger.queries.times.moments import FORMS
+from ganger.history.times.moments import FORMS
 from ganger.replay.exporting.log_window import beginning_at, whole_batches
 from ganger.store.files.archive import exported_lines
 from ganger.store.verify import check_beginning

@@ -18,13 +18,13 @@ from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import known_kind
-from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.past.log_pages import LogPage
-from ganger.queries.story.excerpt import Edge, Excerpt
-from ganger.queries.story.items import StoryPage
-from ganger.queries.story.job_subjects import job_behind
-from ganger.queries.times.moments import FORMS
+from ganger.history.log_pages import LogPage
+from ganger.history.lookup.named_jobs import JobFinder
+from ganger.history.times.moments import FORMS
 from ganger.store.chain import StoredEvent
+from ganger.why.story.excerpt import Edge, Excerpt
+from ganger.why.story.items import StoryPage
+from ganger.why.story.job_subjects import job_behind
 from ganger.worker.cluster import Cluster
 
 
@@ -109,7 +109,7 @@ def _history(
 ) -> Response:
     excerpt = _excerpt(cluster, ref, query)
     if query.view == "story":
-        from ganger.queries.story.story import story_of  # it loads all that explains a refusal
+        from ganger.why.story.story import story_of  # it loads all that explains a refusal
 
         story = story_of(
             excerpt,

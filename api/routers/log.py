@@ -16,7 +16,7 @@ from ganger.api.schemas import Entry, Head, answers
 from ganger.api.subjects import subject_of
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.queries.past.log_pages import LogPage
+from ganger.history.log_pages import LogPage
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
 

@@ -14,10 +14,10 @@ from ganger.api.queries import At, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.tenants.answers import sight_of
-from ganger.queries.overview import overview_at
-from ganger.queries.overview_items import UnstartedJobs
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.case.case import Case
+from ganger.history.times.moments import Moment
+from ganger.why.case.case import Case
+from ganger.why.overview import overview_at
+from ganger.why.overview_items import UnstartedJobs
 from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)

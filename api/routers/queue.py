@@ -10,8 +10,8 @@ from ganger.api.concurrency_limits import PastRoute
 from ganger.api.queries import At, state_in
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
-from ganger.domain.explaining.queue_listing import QueueListing
-from ganger.queries.waiting.queue import queue_of
+from ganger.domain.describing.queue_listing import QueueListing
+from ganger.why.waiting.queue import queue_of
 
 Wide = Annotated[bool, Query(description="also which jobs use what each entity lacks, and which overtook it")]
 

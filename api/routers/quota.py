@@ -12,8 +12,8 @@ from ganger.api.queries import At, state_apart
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.tenants.answers import sight_of
-from ganger.queries.quota.listing import QuotaListing
-from ganger.queries.quota.tree import part_of, quota_of
+from ganger.why.quota.listing import QuotaListing
+from ganger.why.quota.tree import part_of, quota_of
 
 OneQueue = Annotated[str | None, Query(description="only this queue or cohort, and those above and below it")]
 

@@ -13,10 +13,10 @@ from ganger.api.queries import time
 from ganger.api.replies import json_reply
 from ganger.api.routers.overview import Only
 from ganger.api.schemas import answers
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of
-from ganger.queries.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
-from ganger.queries.times.moments import FORMS
+from ganger.history.times.moments import FORMS
+from ganger.report.projection import projection_of
+from ganger.report.report import report_of
+from ganger.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
 
 ONLY_SEEN: Final = "The report has only the namespaces in which you may list Pods."
 

@@ -12,8 +12,8 @@ from ganger.api.schemas import State, answers
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.hash_chain import GENESIS
-from ganger.queries.times.moments import Moment
-from ganger.queries.waiting.queue import queue_of
+from ganger.history.times.moments import Moment
+from ganger.why.waiting.queue import queue_of
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

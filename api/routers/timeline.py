@@ -13,9 +13,9 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import subject_of
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.past.gpus_in_time import with_gpus
-from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
-from ganger.queries.times.moments import FORMS
+from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
+from ganger.history.times.moments import FORMS
+from ganger.report.gpus_in_time import with_gpus
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

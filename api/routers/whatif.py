@@ -16,12 +16,12 @@ from ganger.api.errors import bad_value, wrong_field
 from ganger.api.queries import AT, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
-from ganger.queries.times.moments import span_of
-from ganger.replay.comparing.applying import apply_any
-from ganger.replay.comparing.deleted_jobs import delete_any, kind_to_delete
-from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
-from ganger.replay.comparing.unknown_kinds import is_unknown_job, unknown_jobs
-from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
+from ganger.history.times.moments import span_of
+from ganger.whatif.applying import apply_any
+from ganger.whatif.deleted_jobs import delete_any, kind_to_delete
+from ganger.whatif.node_changes import NodeChanges, NodesLike
+from ganger.whatif.unknown_kinds import is_unknown_job, unknown_jobs
+from ganger.whatif.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

@@ -16,12 +16,12 @@ from ganger.api.subjects import kind_in_path
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, known_kind
-from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.answer.explanation import LEVELS, Brief, Explanation, at_level
-from ganger.queries.why.kept_help import HelpQuestion, served_budget
-from ganger.queries.why.question import why, why_job
-from ganger.replay.comparing.tried_help import TriedHelp
+from ganger.history.lookup.named_jobs import JobFinder
+from ganger.history.times.moments import Moment
+from ganger.whatif.tried_help import TriedHelp
+from ganger.why.answer.explanation import LEVELS, Brief, Explanation, at_level
+from ganger.why.kept_help import HelpQuestion, served_budget
+from ganger.why.question import why, why_job
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 

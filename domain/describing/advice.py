@@ -5,7 +5,7 @@ It follows from the State and the time alone, so a replay can make it again. The
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.next_try import missing_below
+from ganger.domain.describing.next_try import missing_below
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER

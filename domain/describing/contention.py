@@ -115,7 +115,7 @@ def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
     """The nodes on which the first refused Pod gets its volumes and devices. Room elsewhere is of no use."""
     if not state.has_claims(list(state.pending_of(entity))):
         return state.nodes.names()
-    from ganger.domain.explaining.detail.turns import refused_turn  # `queue` starts without the cycle
+    from ganger.domain.describing.turns import refused_turn  # `queue` starts without the cycle
 
     turn = refused_turn(state, entity, state.at)
     if turn is None or turn.usage.claims is None:

@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from ganger.domain.admission.configuration.write import configuration_of
-from ganger.domain.explaining.changed_fields import binding_fields
-from ganger.domain.explaining.figures import LogMoment
+from ganger.domain.describing.changed_fields import binding_fields
+from ganger.domain.describing.figures import LogMoment
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import written

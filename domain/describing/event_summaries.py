@@ -6,11 +6,11 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
+from ganger.domain.describing.changed_fields import binding_fields
+from ganger.domain.describing.member_outcomes import shape_outcomes
+from ganger.domain.describing.not_watched import gap_sentence
+from ganger.domain.describing.setbacks import setback_told
 from ganger.domain.devices.allocations import allocation_of
-from ganger.domain.explaining.changed_fields import binding_fields
-from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
-from ganger.domain.explaining.setbacks import setback_told
-from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many

@@ -5,9 +5,9 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Container, Iterable
 
-from ganger.domain.explaining.figures import EntityAhead, QueuePlace
-from ganger.domain.explaining.queue_listing import order_at, waits_without_backoff, what_helps
-from ganger.domain.explaining.uncounted_members import uncounted
+from ganger.domain.describing.figures import EntityAhead, QueuePlace
+from ganger.domain.describing.queue_listing import order_at, waits_without_backoff, what_helps
+from ganger.domain.describing.uncounted_members import uncounted
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro

@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.explaining.waiting.contention import entity_waits_since
+from ganger.domain.describing.contention import entity_waits_since
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import so_many

@@ -1,1 +1,1 @@
-"""Interpreting the objects of a cluster: each observation becomes events of the log."""
+"""Turns the objects of a real cluster into events. Start with `observer.py`."""

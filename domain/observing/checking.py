@@ -5,9 +5,9 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.state.read_objects import MOST_BYTES
-from ganger.live.observing.kept_objects import KeptMetadata
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.kept.kept_objects import KeptMetadata
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 
 
 class _AnyRead(msgspec.Struct):

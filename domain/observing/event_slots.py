@@ -7,15 +7,15 @@ import msgspec
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ObjectGone, ObjectObserved
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptEvent, Reference
-from ganger.live.observing.observed_manifests import check_name, digest_of
-from ganger.live.read_kinds.event_reasons import OF_AUTOSCALERS, SUCCESSES, is_eviction
-from ganger.live.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
-from ganger.live.read_kinds.keeping import bounded, kept_text
-from ganger.live.reporters.kai import EVICTION_ANNOTATIONS
-from ganger.live.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
-from ganger.live.reporters.kubelet import PULLED, PULLING, STARTED
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.kept.kept_objects import KeptEvent, Reference
+from ganger.domain.workloads.kept.observed_manifests import check_name, digest_of
+from ganger.domain.workloads.read_kinds.event_reasons import OF_AUTOSCALERS, SUCCESSES, is_eviction
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
+from ganger.domain.workloads.read_kinds.keeping import bounded, kept_text
+from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
+from ganger.domain.workloads.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
+from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
 
 MOST_OF_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""

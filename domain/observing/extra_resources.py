@@ -10,7 +10,7 @@ ganger reads only the spec, so the log has these amounts in `spec.overhead`.
 from typing import Any
 
 from ganger.domain.kube.resources import amounts_of, quantity_of
-from ganger.live.observing.kept_objects import KeptPod, Source, whole
+from ganger.domain.workloads.kept.kept_objects import KeptPod, Source, whole
 
 
 def with_extra_resources(pod: KeptPod, source: Source) -> dict[str, Any] | None:

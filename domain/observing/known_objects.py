@@ -13,13 +13,13 @@ from ganger.domain.log.events import (
     PAYLOADS,
     Payload,
 )
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.observed_manifests import (
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.kept.observed_manifests import (
     check_name,
     check_readable,
     digest_of,
 )
-from ganger.live.observing.verdicts import Verdict
+from ganger.domain.workloads.kept.verdicts import Verdict
 
 
 class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):

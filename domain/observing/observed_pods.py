@@ -14,8 +14,8 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import read_template
-from ganger.live.observing.kept_objects import KeptPod, KeptPodSpec
-from ganger.live.observing.observed_manifests import digest_of
+from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec
+from ganger.domain.workloads.kept.observed_manifests import digest_of
 
 _AROUND_SPEC: Final = (
     b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"a","namespace":"a","uid":"a"},"spec":%b}'

@@ -12,12 +12,12 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import Wait
+from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.live.foreign.adapter import ForeignGang
-from ganger.live.foreign.kueue import Kueue
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptMetadata, KeptPod, Source, whole
-from ganger.live.observing.verdicts import ADMITTED, GATED
+from ganger.domain.workloads.foreign.adapter import ForeignGang
+from ganger.domain.workloads.foreign.kueue import Kueue
+from ganger.domain.workloads.kept.kept_objects import KeptMetadata, KeptPod, Source, whole
+from ganger.domain.workloads.kept.verdicts import ADMITTED, GATED
 
 _LONGEST_WAIT_US: Final = 365 * 24 * 3600 * SECOND
 """An older time is taken for that of a wrong clock."""

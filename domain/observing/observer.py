@@ -43,13 +43,22 @@ from ganger.domain.log.events import (
     VerdictObserved,
     Wait,
 )
+from ganger.domain.observing.event_slots import is_kept
+from ganger.domain.observing.extra_resources import with_extra_resources
+from ganger.domain.observing.gangs.observed_gangs import ObservedGang, ObservedGangs
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.known_objects import Known, KnownObjects
+from ganger.domain.observing.observed_pods import EncodedPod, status_of
+from ganger.domain.observing.observed_waits import ObservedWaits
+from ganger.domain.observing.pod_times import new_times
+from ganger.domain.observing.read_objects import ReadObserver
+from ganger.domain.observing.resized_pods import with_counted_requests
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.live.foreign.adapter import Adapter, ForeignGang
-from ganger.live.foreign.kueue import Kueue
-from ganger.live.foreign.registry import adapter_for, said_in
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_fields import upgrade_to_v1
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.foreign.kueue import Kueue
+from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.kept.kept_fields import upgrade_to_v1
+from ganger.domain.workloads.kept.kept_objects import (
     KeptCondition,
     KeptEvent,
     KeptMetadata,
@@ -60,9 +69,7 @@ from ganger.live.observing.kept_objects import (
     Source,
     whole,
 )
-from ganger.live.observing.known_objects import Known, KnownObjects
-from ganger.live.observing.observed_gangs import ObservedGang, ObservedGangs
-from ganger.live.observing.observed_manifests import (
+from ganger.domain.workloads.kept.observed_manifests import (
     GROUP_KINDS,
     as_written,
     check_name,
@@ -76,18 +83,11 @@ from ganger.live.observing.observed_manifests import (
     with_all,
     without_devices,
 )
-from ganger.live.observing.observed_pods import EncodedPod, status_of
-from ganger.live.observing.observed_waits import ObservedWaits
-from ganger.live.observing.pod_times import new_times
-from ganger.live.observing.resized_pods import with_counted_requests
-from ganger.live.observing.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
-from ganger.live.read_kinds.event_slots import is_kept
-from ganger.live.read_kinds.keeping import owner_among
-from ganger.live.read_kinds.observing import ReadObserver
-from ganger.live.reading.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.live.reading.other_kinds import other_kind
-from ganger.live.reporters.kubelet import PULLING, STARTED
-from ganger.live.versions.extra_resources import with_extra_resources
+from ganger.domain.workloads.kept.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.domain.workloads.other_kinds import other_kind
+from ganger.domain.workloads.read_kinds.keeping import owner_among
+from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
 

@@ -6,10 +6,10 @@ import msgspec
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import PodTimes
+from ganger.domain.observing.known_objects import Known
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.live.observing.kept_objects import Kept, KeptCondition, KeptPod, Source
-from ganger.live.observing.known_objects import Known
-from ganger.live.read_kinds.keeping import as_json
+from ganger.domain.workloads.kept.kept_objects import Kept, KeptCondition, KeptPod, Source
+from ganger.domain.workloads.read_kinds.keeping import as_json
 
 
 class _Terminated(Kept):

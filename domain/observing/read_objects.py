@@ -6,16 +6,16 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.log.events import ObjectGone, ObjectObserved
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod, Reference, Source
-from ganger.live.observing.observed_manifests import digest_of, indexable, key_in
-from ganger.live.read_kinds.checking import check_read_object
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.event_slots import EventSlots
-from ganger.live.read_kinds.keeping import bounded, picked
-from ganger.live.read_kinds.pod_status import POD_STATUS, trouble_in
-from ganger.live.reading.needed_kinds import DECLARED, EVENTS
-from ganger.live.reporters.kubelet import HOOK
+from ganger.domain.observing.checking import check_read_object
+from ganger.domain.observing.event_slots import EventSlots
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.kept.kept_objects import KeptPod, Reference, Source
+from ganger.domain.workloads.kept.observed_manifests import digest_of, indexable, key_in
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS
+from ganger.domain.workloads.read_kinds.keeping import bounded, picked
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, trouble_in
+from ganger.domain.workloads.reporters.kubelet import HOOK
 
 MOST_OWNERS: Final = 8
 """Owners can be in a cycle."""

@@ -15,7 +15,7 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
-from ganger.live.read_kinds.declaration import (
+from ganger.domain.workloads.kept.declaration import (
     ADMISSION_GATES,
     MIN_PARALLELISM,
     REPLACED_SLICE,
@@ -24,10 +24,10 @@ from ganger.live.read_kinds.declaration import (
     Fields,
     Value,
 )
-from ganger.live.read_kinds.events import KUBE_EVENT, slot_key
-from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.live.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
-from ganger.live.reading.needed_kinds import DECLARED, GROUPS, OWN
+from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, OWN
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, slot_key
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
 
 _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
 _KINDS: Final = frozenset(kind for _, kind in (*OWN, *DECLARED))

@@ -14,7 +14,7 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from ganger.domain.kube.resources import CPU, MEMORY, effective_requests, quantity_of
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.kept.kept_objects import (
     Kept,
     KeptCondition,
     KeptPod,
@@ -23,7 +23,7 @@ from ganger.live.observing.kept_objects import (
     Source,
     whole,
 )
-from ganger.live.observing.observed_manifests import read_as
+from ganger.domain.workloads.kept.observed_manifests import read_as
 
 _INFEASIBLE: Final = ("PodResizePending", "Infeasible")
 

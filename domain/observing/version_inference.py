@@ -13,8 +13,8 @@ import msgspec
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, SCHEDULING, WORKLOAD
 from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, V1ALPHA2
 from ganger.domain.kube.versions.rules import NEWEST, ClusterVersion
-from ganger.live.observing.observed_manifests import read_as
-from ganger.live.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.workloads.kept.observed_manifests import read_as
 
 _SERVED_BY: Final = {
     (WORKLOAD.name, V1ALPHA1): (35, 35),

@@ -17,9 +17,9 @@ from ganger.domain.kube.kinds import (
     VOLUME_KINDS,
     Kind,
 )
-from ganger.live.foreign.registry import ADAPTERS, adapter_for
-from ganger.live.read_kinds.published_policy import LEASE
-from ganger.live.read_kinds.registry import READ_KINDS
+from ganger.domain.workloads.foreign.registry import ADAPTERS, adapter_for
+from ganger.domain.workloads.read_kinds.published_policy import LEASE
+from ganger.domain.workloads.registry import READ_KINDS
 
 _ONLY_READ: Final = tuple(each.kind for each in READ_KINDS)
 _OF_KUBERNETES: Final = ("", "admissionregistration.k8s.io", "apps", "batch", "node.k8s.io")

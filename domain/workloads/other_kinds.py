@@ -12,13 +12,13 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.state.state import State
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.owners import kind_word
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.observing.kept_objects import Source
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.keeping import as_json
-from ganger.live.saved.skipped_kinds import is_skipped
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.kept.kept_objects import Source
+from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.skipped_kinds import is_skipped
 
 _CONFIDENTIAL: Final = ("Secret", "ConfigMap")
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
@@ -58,7 +58,7 @@ def other_kind(group: str, kind: str) -> ReadKind | None:
     """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
     if "." not in group or not _KIND.fullmatch(kind) or is_confidential(kind):
         return None
-    from ganger.live.reading.needed_kinds import is_read  # a simulated cluster loads no adapter
+    from ganger.domain.workloads.needed_kinds import is_read  # a simulated cluster loads no adapter
 
     return None if is_read(group, kind) else READER_OF[f"{kind}.{group}"].declared
 

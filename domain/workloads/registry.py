@@ -2,12 +2,12 @@
 
 from typing import Final
 
-from ganger.live.jobs.registry import READERS
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
-from ganger.live.read_kinds.kai_binder import BIND_REQUEST
-from ganger.live.read_kinds.kueue import KUEUE_KINDS
-from ganger.live.read_kinds.policies import POLICY_KINDS
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
+from ganger.domain.workloads.read_kinds.kai_binder import BIND_REQUEST
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS
+from ganger.domain.workloads.read_kinds.policies import POLICY_KINDS
 
 READ_KINDS: Final[tuple[ReadKind, ...]] = (
     *(reader.declared for reader in READERS),

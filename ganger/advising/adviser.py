@@ -9,13 +9,13 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from ganger.domain.explaining.waiting.advice import advice_on
+from ganger.advising.logged_advice import last_advice
+from ganger.advising.second_scheduler import SecondScheduler
+from ganger.domain.describing.advice import advice_on
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Advised, Event
 from ganger.domain.state.state import State
-from ganger.live.advising.logged_advice import last_advice
-from ganger.live.advising.second_scheduler import SecondScheduler
 from ganger.worker.cluster import Cluster
 
 INCOMPLETE_AFTER_US: Final = 5 * SECOND

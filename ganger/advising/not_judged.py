@@ -6,19 +6,19 @@ Each has a name, which `why -o json` prints in `notJudged`.
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
+from ganger.advising.unread_kinds import unread_kinds
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import VOLUME_KINDS
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
-from ganger.live.advising.unread_kinds import unread_kinds
-from ganger.live.read_kinds.published_policy import published_policy
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.live.foreign.adapter import Adapter
+    from ganger.domain.workloads.foreign.adapter import Adapter
 
 VOLUMES: Final = CauseKind.VOLUMES.value
 RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
@@ -83,7 +83,7 @@ def _schedulers(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
 ) -> "dict[str, Adapter | None]":
     """The schedulers of `pods` but for the default one, with their adapters."""
-    from ganger.live.foreign.registry import adapter_with_scheduler
+    from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
 
     system = system_of(cluster, group)
     own = system if system is not None and system.schedules else None

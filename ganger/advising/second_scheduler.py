@@ -14,7 +14,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.waiting.advice import advice_on, advice_on_binding, with_not_judged
+from ganger.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
+from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
+from ganger.domain.describing.advice import advice_on, advice_on_binding, with_not_judged
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import CURRENT
@@ -23,9 +25,7 @@ from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
-from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 ATTEMPT_TOLD_WITHIN_US: Final = 10 * SECOND

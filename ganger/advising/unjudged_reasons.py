@@ -3,7 +3,8 @@
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.advising.unread_kinds import needs_devices, unread_kinds
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import (
     CSI_DRIVER,
     CSI_NODE,
@@ -26,8 +27,7 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read
-from ganger.live.advising.unread_kinds import needs_devices, unread_kinds
-from ganger.live.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.per_state import once_per_state
 
 _BEFORE_REASONS = "nodes are available: "
 

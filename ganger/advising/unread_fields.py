@@ -7,7 +7,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 if TYPE_CHECKING:
-    from ganger.live.foreign.adapter import Adapter
+    from ganger.domain.workloads.foreign.adapter import Adapter
 
 ManifestOf: TypeAlias = Callable[[Pod | Group], Mapping[str, Any]]
 
@@ -16,8 +16,8 @@ def unread_fields(
     state: State, manifest_of: ManifestOf, group: Group | None, pods: Sequence[Pod], *, all_fit: bool
 ) -> list[str]:
     """The fields that may refuse `pods` of `group` although there is room for them, or for their minimum."""
-    from ganger.live.foreign.registry import adapter_with_scheduler
-    from ganger.live.foreign.volcano import MINIMUM_OF_TASKS
+    from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
+    from ganger.domain.workloads.foreign.volcano import MINIMUM_OF_TASKS
 
     root = None if group is None else state.forest.chain(group.kind, group.key).root
     found = list(manifest_of(root)["spec"].get("notJudged", ())) if root is not None and root.foreign else []

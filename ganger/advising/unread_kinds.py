@@ -8,8 +8,8 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
-from ganger.live.advising.missing_rights import forbidden_resources, is_forbidden
-from ganger.live.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.read_scope import forbidden_resources, is_forbidden
 
 _IF_STARTED: Final = ", unless it has only just started"
 

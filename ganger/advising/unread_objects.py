@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import _has_asked_server, is_forbidden, is_list, own_namespaces
+from ganger.domain.workloads.read_scope import _has_asked_server, is_forbidden, is_list, own_namespaces
 from ganger.worker.cluster import Cluster
 
 NO_PODS: Final = "no Pod was read: either there is none, or they were left out"

@@ -40,7 +40,7 @@ def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
 
 
 def _copy_dump(source: IO[bytes], copy: IO[bytes], name: str) -> None:
-    from ganger.live.saved.limits import MOST_OF_DUMP
+    from ganger.sources.saved.limits import MOST_OF_DUMP
 
     while piece := source.read(_PIECE):
         if copy.tell() + len(piece) > MOST_OF_DUMP:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
 
-from ganger.queries.tables.unsafe_characters import escaped, visible
+from ganger.tables.unsafe_characters import escaped, visible
 
 if TYPE_CHECKING:
     from msgspec import UnsetType
@@ -189,7 +189,7 @@ def print_data(value: Any, output: str) -> None:
         return
     import msgspec
 
-    from ganger.queries.tables.dumping import dump
+    from ganger.tables.dumping import dump
 
     print(dump(msgspec.json.decode(msgspec.json.encode(value)), output), end="")
 

@@ -17,8 +17,8 @@ from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import Document
 from ganger.domain.admission.documents.limits import MOST_VALUES
 from ganger.domain.errors import Refused
-from ganger.live.saved.reader import read_saved
-from ganger.live.saved.skipped_kinds import CHANGE_PODS, is_skipped
+from ganger.domain.workloads.skipped_kinds import CHANGE_PODS, is_skipped
+from ganger.sources.saved.reader import read_saved
 from ganger.store.errors import BadArchive
 
 STANDARD_INPUT = "-"
@@ -129,7 +129,7 @@ def _is_saved_cluster(objects: Sequence[Any]) -> bool:
 
 
 def _with_pods_for_job(document: Document) -> list[Document]:
-    from ganger.live.jobs.pods_of_jobs import pods_in_place_of
+    from ganger.domain.workloads.jobs.pods_of_jobs import pods_in_place_of
 
     try:
         manifests = pods_in_place_of(document.value)

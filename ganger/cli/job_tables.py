@@ -31,7 +31,7 @@ class PointsToPlan(click.Command):
 
 
 def _refuse_tables(paths: Iterable[Path], context: click.Context) -> None:
-    from ganger.replay.simulating.traces import kind_of_trace  # slow to import
+    from ganger.simulate.traces import kind_of_trace  # slow to import
 
     for path in paths:
         if kind := kind_of_trace(path):

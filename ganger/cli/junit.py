@@ -5,7 +5,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 from ganger.cli.whole_files import whole_or_not_at_all
-from ganger.replay.simulating.scenarios import Report
+from ganger.simulate.scenarios import Report
 
 
 def write_junit(path: Path, reports: Sequence[Report]) -> None:

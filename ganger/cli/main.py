@@ -20,7 +20,7 @@ from ganger.cli.source.store_options import with_store_options
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
-from ganger.queries.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import visible
 from ganger.worker.load_plugins import plugin_in_packages
 
 USE_OR_FAILURE = 2
@@ -83,7 +83,7 @@ _FOLDERS = {
     **dict.fromkeys(("ui", "record", "schedule", "disagreements", "mcp", "dump", "dump-command"), "running."),
     **dict.fromkeys(("version", "completion"), "about."),
 }
-"""The folders of the commands whose modules are not directly in `cli/commands/`."""
+"""The folders of the commands whose modules are not directly in `ganger/cli/commands/`."""
 COMMANDS = {name: text for commands in SECTIONS.values() for name, text in commands.items()}
 
 

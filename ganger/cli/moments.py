@@ -13,10 +13,10 @@ import click
 
 from ganger.cli.console import note
 from ganger.domain.errors import Expired
-from ganger.queries.times.written_times import AGE, local_time
+from ganger.history.times.written_times import AGE, local_time
 
 if TYPE_CHECKING:
-    from ganger.queries.times.moments import Moment
+    from ganger.history.times.moments import Moment
     from ganger.worker.cluster import Cluster
 
 FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (2h)"
@@ -62,7 +62,7 @@ class Retention(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
         """`value` in microseconds."""
-        from ganger.queries.times.moments import span_of
+        from ganger.history.times.moments import span_of
 
         try:
             return span_of(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
@@ -79,7 +79,7 @@ def moment_of(
     """
     if text is None:
         return None
-    from ganger.queries.times import moments
+    from ganger.history.times import moments
     from ganger.worker.listed_cluster import ListedCluster
 
     try:
@@ -94,7 +94,7 @@ def moment_of(
 
 def time_of(cluster: "Cluster", text: str | None, option: str) -> int | None:
     """The time in `text`, in microseconds. It may be outside of the log. Otherwise as `moment_of`."""
-    from ganger.queries.times import moments
+    from ganger.history.times import moments
 
     with _as_usage_error(text, option):
         return None if text is None else moments.time_of(cluster, text)

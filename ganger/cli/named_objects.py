@@ -11,7 +11,7 @@ from ganger.domain.kube.wording import so_many
 
 if TYPE_CHECKING:
     from ganger.domain.state.state import State
-    from ganger.queries.lookup.find import FoundObject
+    from ganger.history.lookup.find import FoundObject
     from ganger.worker.cluster import Cluster
 
 
@@ -22,9 +22,9 @@ def find_object(
 
     It can be in another namespace than `namespace`, unless `words` name one or it must be there `only`.
     """
-    from ganger.queries.lookup.find import key_of
-    from ganger.queries.lookup.made_by import made_by
-    from ganger.queries.lookup.named_like import named_like
+    from ganger.history.lookup.find import key_of
+    from ganger.history.lookup.made_by import made_by
+    from ganger.history.lookup.named_like import named_like
 
     parts = split_name(words)
     only |= parts.namespace is not None
@@ -46,7 +46,7 @@ def find_asked(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:
     """The job that `words` mean, or else an object as `find_gang` finds it."""
-    from ganger.queries.lookup.named_jobs import JobFinder
+    from ganger.history.lookup.named_jobs import JobFinder
 
     parts = split_name(words)
     if parts.kind is not None and _kind_of_gang(parts.kind) is not None:
@@ -83,7 +83,7 @@ def _first(cluster: "Cluster", state: "State", name: str, found: "Sequence[Found
 
 
 def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
-    from ganger.queries.observed_preemptions import lost_pods
+    from ganger.history.observed_preemptions import lost_pods
 
     if (lost := lost_pods(cluster, state, job, namespace)) is not None:
         note(f"of its deleted Pods, {Audience().text(lost.phrase)}")
@@ -93,7 +93,7 @@ def find_gang(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
     """As `find_object`. But a Workload of Kubernetes 1.35 means its gangs, and first one that waits."""
-    from ganger.queries.lookup.find import gangs_of_workload
+    from ganger.history.lookup.find import gangs_of_workload
 
     kind, key = find_object(cluster, words, namespace, position, only=only)
     if kind is not WORKLOAD:
@@ -108,7 +108,7 @@ def find_gang(
 
 def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
     """The keys of `targets`. Raises NotFound, with the namespaces that have an object of that name."""
-    from ganger.queries.lookup.find import missing
+    from ganger.history.lookup.find import missing
 
     found = [(target.kind, target.key) for target in targets]
     for kind, key in found:
@@ -122,7 +122,7 @@ def _kind_of_gang(name: str) -> Kind | None:
     names such as `podgroup.scheduling.volcano.sh`."""
     if "." not in name:
         return known_kind(name)
-    from ganger.live.foreign.registry import adapter_for
+    from ganger.domain.workloads.foreign.registry import adapter_for
 
     short, _, group = name.lower().partition(".")
     kind = known_kind(short)

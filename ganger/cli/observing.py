@@ -15,11 +15,11 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
-from ganger.live.advising.missing_rights import LISTS, summed_up
-from ganger.live.reading.files import Source, Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.live.reading.later_list import two_lists
-from ganger.queries.times.moments import Moment as LogMoment
+from ganger.domain.workloads.read_scope import LISTS, summed_up
+from ganger.history.times.moments import Moment as LogMoment
+from ganger.sources.reading.files import Source, Tally, opened_source
+from ganger.sources.reading.following import follow
+from ganger.sources.reading.later_list import two_lists
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import SMALL, Cluster
@@ -165,7 +165,7 @@ def sources_of(
 ) -> list[Source]:
     """What says how the cluster is, open for as long as `opened` is."""
     if not observed.files:
-        from ganger.live.api_server.opening import open_cluster
+        from ganger.sources.api_server.opening import open_cluster
 
         running = open_cluster(
             observed.context,

@@ -15,7 +15,7 @@ from ganger.cli.moments import OF_STORES, MomentText
 from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.domain.admission.label_selectors import LabelSelector, parse_labels
 from ganger.domain.kube.kinds import KINDS
-from ganger.live.api_server.overrides import NO_OVERRIDES
+from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 STANDARD = Path("-")
 """The file name that means standard input or output."""
@@ -235,7 +235,7 @@ def _in_namespace_of_context(options: dict[str, Any]) -> dict[str, Any]:
     is_running = cluster is not None and not cluster.files and options.get("server") is None
     if cluster is None or not is_running or "namespace" not in options or is_given("namespace"):
         return options
-    from ganger.live.api_server.opening import find_access
+    from ganger.sources.api_server.opening import find_access
 
     access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
     return {**options, "namespace": access.namespace}

@@ -16,8 +16,8 @@ from ganger.cli.console import note
 from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Ending
 from ganger.domain.kube.times import rfc3339
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.scheduling.figures import SchedulerFigures
+from ganger.record.progress import RecorderProgress
+from ganger.schedule.figures import SchedulerFigures
 from ganger.worker.clocks import wall_us
 from ganger.worker.cluster import Cluster
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import click
 
-from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
+from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"

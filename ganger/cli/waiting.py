@@ -13,10 +13,10 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedName
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import GangerError
-from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.findings.finding import Outlook
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.why.answer.explanation import Explanation
 
 PAUSE_S: Final = 1.0
 SETTLED_S: Final = 10.0

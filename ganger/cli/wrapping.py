@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from rich.text import Text
 
-from ganger.queries.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import visible
 
 if TYPE_CHECKING:
     from rich.console import Console

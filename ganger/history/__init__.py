@@ -1,1 +1,1 @@
-"""What has happened in a cluster: histories, differences, Events, timelines."""
+"""`ganger history`, `diff` and `timeline`: what has happened in a cluster. Start with `history.py`."""

@@ -13,8 +13,8 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.log.events import ObjectObserved
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import Maker
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

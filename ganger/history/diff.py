@@ -1,7 +1,7 @@
 """The differences between two points in time of a cluster."""
 
-from ganger.domain.explaining.difference import StateDifference, difference
-from ganger.queries.times.moments import Moment
+from ganger.domain.describing.difference import StateDifference, difference
+from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
 

@@ -6,12 +6,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.describing.not_watched import gap_sentence
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.waiting.not_watched import gap_sentence
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import NotWatched
-from ganger.live.recording.logged_gaps import LoggedGap, gaps_by_kind
+from ganger.record.logged_gaps import LoggedGap, gaps_by_kind
 from ganger.store.log import EventLog
 
 OVERDUE_US: Final = 30 * SECOND

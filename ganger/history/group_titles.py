@@ -58,8 +58,10 @@ class GroupTitles:
     def _looked_up(self, subject: str) -> _Origin | None:
         if self._log is None or Ref.of(subject).kind != POD_GROUP.name:
             return None
-        from ganger.live.foreign.registry import adapter_of  # a simulated cluster loads no adapter
-        from ganger.live.jobs.owners import owner_of
+        from ganger.domain.workloads.foreign.registry import (
+            adapter_of,
+        )  # a simulated cluster loads no adapter
+        from ganger.domain.workloads.jobs.owners import owner_of
 
         events = self._log.history(subject)
         stored = next((each for each in events if each.type == PodGroupAdded.__name__), None)

@@ -11,9 +11,10 @@ from typing import NamedTuple
 import msgspec
 from msgspec import UNSET
 
+from ganger.advising.logged_advice import ADVISED, advice_in
+from ganger.domain.describing.changed_fields import changed_fields
+from ganger.domain.describing.event_summaries import summary_of
 from ganger.domain.errors import CorruptLog
-from ganger.domain.explaining.changed_fields import changed_fields
-from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.envelope import decode_line
@@ -37,8 +38,7 @@ from ganger.domain.log.events import (
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_pod, read_status
-from ganger.live.advising.logged_advice import ADVISED, advice_in
-from ganger.queries.past.gaps import gaps_between
+from ganger.history.gaps import gaps_between
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
@@ -127,7 +127,7 @@ def entries(
     changes = None
     for stored in events:
         if stored.type in (ObjectObserved.__name__, ObjectGone.__name__):
-            from ganger.queries.past.read_changes import ReadChanges  # it loads the readers of all jobs
+            from ganger.history.read_changes import ReadChanges  # it loads the readers of all jobs
 
             changes = changes or ReadChanges(subject, cluster)
             change = changes.of(CURRENT.event(stored.type, stored.line).payload, stored)

@@ -10,18 +10,18 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import asdict
 
-from ganger.domain.explaining.figures import Holder
-from ganger.domain.explaining.waiting.contention import Occupants, holders, overtakers
+from ganger.domain.describing.contention import Occupants, holders, overtakers
+from ganger.domain.describing.figures import Holder
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.log.events import PodDeleted, PodPlaced, VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import owner_of
-from ganger.queries.past.history import attempt_of, ends_pod, events_of
-from ganger.queries.times.moments import Moment
-from ganger.queries.waiting.wait import WaitInState, deleted_since, holder_of, merged, wait_in
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.history.history import attempt_of, ends_pod, events_of
+from ganger.history.times.moments import Moment
+from ganger.history.wait import WaitInState, deleted_since, holder_of, merged, wait_in
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, BEYOND
 from ganger.worker.cluster import Cluster, manifest_in

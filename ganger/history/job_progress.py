@@ -4,14 +4,14 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from ganger.domain.explaining.waiting.contention import started
+from ganger.domain.describing.contention import started
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.log.events import PodAdded, PodGroupAdded, PodUpdated
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.past.history import phase_in
+from ganger.history.history import phase_in
 from ganger.store.log import EventLog
 from ganger.worker.object_views import record_of
 

@@ -4,8 +4,7 @@ import uuid
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ganger.domain.errors import CorruptLog
-from ganger.domain.explaining.kube_events import (
+from ganger.domain.describing.kube_events import (
     HOUR,
     KubeEvent,
     OnePod,
@@ -15,13 +14,14 @@ from ganger.domain.explaining.kube_events import (
     WholeCluster,
     occurrences,
 )
+from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, PodNominated
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.stored_manifests import read_metadata
-from ganger.queries.past.history import attempt_in, events_of
+from ganger.history.history import attempt_in, events_of
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
+from ganger.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -12,9 +13,8 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import DISRUPTION_TARGET, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
-from ganger.live.jobs.owners import owner_of
-from ganger.queries.lookup.made_by import deleted_pods_of
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.history.lookup.made_by import deleted_pods_of
 from ganger.worker.cluster import Cluster
 
 PREEMPTION_REASONS: Final = ("Preempted", PREEMPTED)

@@ -13,13 +13,13 @@ from ganger.domain.findings.phrase import Audience, Ref, joined, refs_in
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted
-from ganger.live.jobs.reader import JobFacts
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.live.reporters.kubelet import HOOK
-from ganger.queries.past.admissions import AdmissionTeller, Turn
+from ganger.domain.workloads.jobs.reader import JobFacts
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.reporters.kubelet import HOOK
+from ganger.history.admissions import AdmissionTeller, Turn
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

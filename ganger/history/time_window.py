@@ -5,10 +5,10 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.queries.past.history import events_of
-from ganger.queries.past.holding import SCHEDULED, AttemptInTime, attempts_among
-from ganger.queries.past.timeline import life_of, named_in_log
-from ganger.queries.times.moments import begins_at
+from ganger.history.history import events_of
+from ganger.history.holding import SCHEDULED, AttemptInTime, attempts_among
+from ganger.history.timeline import life_of, named_in_log
+from ganger.history.times.moments import begins_at
 from ganger.worker.cluster import Cluster
 
 SHORTEST: Final = 2 * SECOND

@@ -13,17 +13,17 @@ import msgspec
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
+from ganger.domain.describing.contention import waiting_since
 from ganger.domain.errors import BadRequest
-from ganger.domain.explaining.waiting.contention import waiting_since
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Amounts, Totals, totals_of
-from ganger.queries.past.gaps import gap_notes
-from ganger.queries.past.holding import AttemptInTime, NodesHeld, story_of
-from ganger.queries.times.moments import Moment, begins_at
+from ganger.history.gaps import gap_notes
+from ganger.history.holding import AttemptInTime, NodesHeld, story_of
+from ganger.history.times.moments import Moment, begins_at
 from ganger.store.log import BEYOND
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of

@@ -8,8 +8,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from ganger.domain.explaining.figures import Holder, Overtaker
-from ganger.domain.explaining.waiting.contention import (
+from ganger.domain.describing.contention import (
     Contention,
     Occupants,
     contention_of,
@@ -17,6 +16,7 @@ from ganger.domain.explaining.waiting.contention import (
     overtakers,
     waiting_since,
 )
+from ganger.domain.describing.figures import Holder, Overtaker
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
@@ -25,8 +25,8 @@ from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import owner_of
-from ganger.queries.past.history import attempt_of, newest_of
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.history.history import attempt_of, newest_of
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster, manifest_in
 

@@ -9,7 +9,6 @@ from typing import Self
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import read_configuration, read_manifests
-from ganger.cli.library.arguments import Document, When, documents, moment_text, quietly, several
 from ganger.cli.settings import Settings
 from ganger.cli.source.asked_kinds import read_for
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
@@ -17,16 +16,17 @@ from ganger.cli.source.kept_open import KeptSource
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
 from ganger.domain.log.events import PAYLOADS
-from ganger.live.api_server.opening import is_unknown_word
-from ganger.queries.past.log_pages import LogPage
-from ganger.queries.report.totals import GroupBy, Report, grouping_fault
-from ganger.queries.story.items import StoryPage
-from ganger.queries.times.moments import span_of
-from ganger.queries.why.answer.explanation import LEVELS, Explanation
-from ganger.replay.comparing.deleted_jobs import kind_to_delete
-from ganger.replay.comparing.unknown_kinds import is_kept_whole
-from ganger.replay.comparing.whatif import DEADLINE_S, WhatIf
+from ganger.history.log_pages import LogPage
+from ganger.history.times.moments import span_of
+from ganger.library.arguments import Document, When, documents, moment_text, quietly, several
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
+from ganger.report.totals import GroupBy, Report, grouping_fault
+from ganger.sources.api_server.opening import is_unknown_word
+from ganger.whatif.deleted_jobs import kind_to_delete
+from ganger.whatif.unknown_kinds import is_kept_whole
+from ganger.whatif.whatif import DEADLINE_S, WhatIf
+from ganger.why.answer.explanation import LEVELS, Explanation
+from ganger.why.story.items import StoryPage
 from ganger.worker.listed_cluster import ListedCluster
 
 

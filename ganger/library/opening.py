@@ -6,10 +6,10 @@ from os import PathLike, fspath
 from pathlib import Path
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.library.arguments import StrPath, quietly
-from ganger.cli.library.opened_cluster import OpenedCluster
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.domain.nodes.plugins.installed import load_with
+from ganger.library.arguments import StrPath, quietly
+from ganger.library.opened_cluster import OpenedCluster
 from ganger.store.location import names_store
 from ganger.worker.load_plugins import plugin_in_packages
 
@@ -35,7 +35,7 @@ def open(  # noqa: A001 - as in `gzip.open`
         if (observed := settings.observed) is None:
             return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
         if not observed.files:
-            from ganger.live.api_server.opening import find_access
+            from ganger.sources.api_server.opening import find_access
 
             namespace = namespace or find_access(observed.context, observed.kubeconfig).namespace
         settings = replace(settings, observed=replace(observed, namespace=namespace))

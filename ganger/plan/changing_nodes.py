@@ -15,10 +15,10 @@ import msgspec
 
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.replay.planning.load import Load, Node, NodeChange
-from ganger.replay.planning.node_pool import are_twins, renamed, selects_by_name
-from ganger.replay.planning.run_objects import deletion_of
-from ganger.replay.planning.unlogged import UnloggedCluster
+from ganger.plan.load import Load, Node, NodeChange
+from ganger.plan.node_pool import are_twins, renamed, selects_by_name
+from ganger.plan.run_objects import deletion_of
+from ganger.plan.unlogged import UnloggedCluster
 
 
 class ChangingNodes:

@@ -10,7 +10,7 @@ from threading import Thread
 from typing import Final
 
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.replay.planning.load import CannotPlan
+from ganger.plan.load import CannotPlan
 
 _CONNECT_S: Final = 5
 
@@ -47,7 +47,7 @@ def _follow_parent() -> None:
 def dask_cluster(address: str) -> Iterator[Executor]:
     """Raises CannotPlan if the cluster cannot make the runs, also later. At the end, its runs are stopped."""
     try:
-        from ganger.replay.planning.on_dask import DaskRuns
+        from ganger.plan.on_dask import DaskRuns
     except ModuleNotFoundError as error:
         raise CannotPlan("--dask needs the extra `dask`: install ganger with [dask]") from error
     with DaskRuns(address, _CONNECT_S).watched(SCHEDULER) as executor:

@@ -4,8 +4,8 @@ import re
 from pathlib import Path
 from typing import Final
 
-from ganger.replay.planning.load import Load, load_of_trace
-from ganger.replay.simulating.traces import read_trace
+from ganger.plan.load import Load, load_of_trace
+from ganger.simulate.traces import read_trace
 from ganger.store.files.compression import open_archive
 
 _OBJECTS: Final = re.compile(rb"\A[\s\[]*\{|^(?:- )?(?:apiVersion|kind|items):", re.MULTILINE)
@@ -19,7 +19,7 @@ def load_of_file(path: Path) -> tuple[Load, tuple[str, ...]]:
         with open_archive(path, "r") as file:
             has_objects = _OBJECTS.search(file.read(_TELLING_BYTES))
         if has_objects:
-            from ganger.replay.planning.saved_load import load_of_saved  # slow to import
+            from ganger.plan.saved_load import load_of_saved  # slow to import
 
             return load_of_saved(path), ()
     trace = read_trace(path)

@@ -7,9 +7,9 @@ N - 1 is not. Which runs it asks for depends on their results alone, not on how 
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from ganger.replay.planning.job_sets import GoalRun, SetWaits
-from ganger.replay.planning.run import Run
-from ganger.replay.planning.waits import WaitSeconds
+from ganger.plan.job_sets import GoalRun, SetWaits
+from ganger.plan.run import Run
+from ganger.plan.waits import WaitSeconds
 
 FIGURES: Final = ("mean", "p95", "max")
 

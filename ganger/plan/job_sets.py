@@ -20,13 +20,13 @@ from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.state.stored_manifests import read_node
-from ganger.replay.planning.load import Job, Load
-from ganger.replay.planning.node_pool import selects_by_name
-from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
-from ganger.replay.planning.queues.objects import objects_over_time
-from ganger.replay.planning.run import Run
-from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
-from ganger.replay.planning.withdrawals import Withdrawn
+from ganger.plan.load import Job, Load
+from ganger.plan.node_pool import selects_by_name
+from ganger.plan.pod_waits import OwedNodes, PodWaits
+from ganger.plan.queues.objects import objects_over_time
+from ganger.plan.run import Run
+from ganger.plan.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.withdrawals import Withdrawn
 
 
 class JobSets(NamedTuple):

@@ -23,7 +23,7 @@ from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_node, read_template
-from ganger.replay.simulating.traces import NAMESPACE, Trace
+from ganger.simulate.traces import NAMESPACE, Trace
 from ganger.worker.clocks import START
 
 _NEVER_STARTED = "never started in the trace"

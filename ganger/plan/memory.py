@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from ganger.domain.kube.times import LATEST
-from ganger.replay.planning.load import CannotPlan, Load
+from ganger.plan.load import CannotPlan, Load
 
 _POD_BYTES: Final = 600
 _NODE_BYTES: Final = 1500

@@ -16,9 +16,9 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import so_many
-from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.job_sets import SetWaits, set_waits, waited_in_vain
-from ganger.replay.planning.load import Load
+from ganger.plan.goal import Goal
+from ganger.plan.job_sets import SetWaits, set_waits, waited_in_vain
+from ganger.plan.load import Load
 
 _FACTOR: Final = 2
 NOISE_S: Final = 15

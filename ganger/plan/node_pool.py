@@ -19,8 +19,8 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended
-from ganger.replay.planning.load import CannotPlan, Load, Node
-from ganger.replay.simulating.traces import node_manifest, without_limits
+from ganger.plan.load import CannotPlan, Load, Node
+from ganger.simulate.traces import node_manifest, without_limits
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
 _SHOWN: Final = 8

@@ -15,7 +15,7 @@ from typing import Any, Final, TypeVar
 
 from distributed import Client, KilledWorker, Reschedule, get_worker
 
-from ganger.replay.planning.load import CannotPlan
+from ganger.plan.load import CannotPlan
 
 _T = TypeVar("_T")
 _POLL_S: Final = 0.5

@@ -8,10 +8,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from ganger.domain.kube.times import SECOND
-from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.job_sets import set_waits, waited_in_vain
-from ganger.replay.planning.load import Job, Load
-from ganger.replay.planning.model_error import NOISE_S
+from ganger.plan.goal import Goal
+from ganger.plan.job_sets import set_waits, waited_in_vain
+from ganger.plan.load import Job, Load
+from ganger.plan.model_error import NOISE_S
 
 _FACTOR: Final = 2
 """Such a job is tried with so many times the goal's limit or its wait in the run, whichever is longer."""

@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from ganger.domain.gpus.cards import gpu_amounts
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
-from ganger.queries.report.rows import JobRow
-from ganger.replay.planning.load import Group, Job, Pods, Templates
+from ganger.plan.load import Group, Job, Pods, Templates
+from ganger.report.rows import JobRow
 
 NOT_OF_A_POD: Final = (
     "nodeName",

@@ -19,15 +19,15 @@ from ganger.domain.state.stored_manifests import (
     REQUIRED_TOPOLOGY,
     SYSTEM,
 )
-from ganger.queries.observed_preemptions import PREEMPTION_REASONS
-from ganger.queries.report.pod_life import Seen
-from ganger.queries.report.tracker import JobTracker
-from ganger.queries.times.moments import Moment
-from ganger.replay.planning.load import Job, Load, Templates
-from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
-from ganger.replay.planning.recorded_nodes import RecordedNodes
-from ganger.replay.planning.recorded_queues import RecordedQueues
-from ganger.replay.planning.recorded_workloads import RecordedWorkloads
+from ganger.history.observed_preemptions import PREEMPTION_REASONS
+from ganger.history.times.moments import Moment
+from ganger.plan.load import Job, Load, Templates
+from ganger.plan.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
+from ganger.plan.recorded_nodes import RecordedNodes
+from ganger.plan.recorded_queues import RecordedQueues
+from ganger.plan.recorded_workloads import RecordedWorkloads
+from ganger.report.pod_life import Seen
+from ganger.report.tracker import JobTracker
 from ganger.worker.cluster import Cluster, first_state
 
 _NOT_OF_A_GROUP: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")

@@ -9,8 +9,8 @@ from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended
-from ganger.replay.planning.load import Node, NodeChange
-from ganger.replay.planning.recorded_jobs import SEEN_LATE
+from ganger.plan.load import Node, NodeChange
+from ganger.plan.recorded_jobs import SEEN_LATE
 from ganger.worker.cluster import Cluster
 
 

@@ -7,8 +7,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
-from ganger.replay.planning.load import QueueChange
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
+from ganger.plan.load import QueueChange
 
 _KINDS: Final = {each.name: each.kind.name for each in KUEUE_KINDS if each is not KUEUE_WORKLOAD}
 

@@ -17,21 +17,21 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
+from ganger.domain.observing.gangs.memberships import also_called
 from ganger.domain.quota.objects import KueueWorkload
 from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import read_template
-from ganger.live.creation.as_created import as_created
-from ganger.live.jobs.manifests import Section
-from ganger.live.observing.memberships import also_called
-from ganger.live.queues.kueue.reading import KueueReading
-from ganger.live.queues.kueue.workloads import admission_gates
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.report.pod_life import Seen
-from ganger.queries.report.rows import JobRow
-from ganger.queries.report.tracker import JobTracker
-from ganger.replay.planning.load import Delays, Job, Templates, Workload
-from ganger.replay.planning.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
+from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.queues.kueue.reading import KueueReading
+from ganger.domain.workloads.queues.kueue.workloads import admission_gates
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.plan.load import Delays, Job, Templates, Workload
+from ganger.plan.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
+from ganger.report.pod_life import Seen
+from ganger.report.rows import JobRow
+from ganger.report.tracker import JobTracker
 
 _KIND: Final = KUEUE_WORKLOAD.name
 _RECLAIMING: Final = frozenset({"Job", "JobSet", "Pod", "TrainJob"})

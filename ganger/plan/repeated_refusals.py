@@ -27,8 +27,8 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.queueing_hints import is_constrained
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
-from ganger.replay.planning.equal_entities import EqualEntities, Refusal
-from ganger.replay.planning.unlogged import UnloggedCluster
+from ganger.plan.equal_entities import EqualEntities, Refusal
+from ganger.plan.unlogged import UnloggedCluster
 from ganger.worker.loop import UNHURRIED, Limits, Worker, earliest
 
 

@@ -5,13 +5,13 @@ from collections.abc import Callable, Mapping, Sequence
 import msgspec
 
 from ganger.domain.log import events as ev
-from ganger.replay.planning.load import Job, Load, Node
-from ganger.replay.planning.pod_waits import OwedNodes, PodWaits
-from ganger.replay.planning.queues.admissions import was_admitted
-from ganger.replay.planning.queues.jobs import without_loose_gangs
-from ganger.replay.planning.running import Running
-from ganger.replay.planning.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
-from ganger.replay.planning.withdrawals import Withdrawn
+from ganger.plan.load import Job, Load, Node
+from ganger.plan.pod_waits import OwedNodes, PodWaits
+from ganger.plan.queues.admissions import was_admitted
+from ganger.plan.queues.jobs import without_loose_gangs
+from ganger.plan.running import Running
+from ganger.plan.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.withdrawals import Withdrawn
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

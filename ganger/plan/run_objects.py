@@ -10,8 +10,8 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.replay.planning.load import Job, Pods, Template
-from ganger.replay.simulating.job_controller import uids
+from ganger.plan.load import Job, Pods, Template
+from ganger.simulate.job_controller import uids
 
 _encode: Final = msgspec.json.Encoder().encode
 

@@ -15,21 +15,21 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import read_template
-from ganger.replay.planning.changing_nodes import ChangingNodes
-from ganger.replay.planning.load import Job, Load, Node, Pods
-from ganger.replay.planning.pod_waits import OwedNodes
-from ganger.replay.planning.queues.admissions import Admissions, was_admitted
-from ganger.replay.planning.repeated_refusals import SkippingWorker
-from ganger.replay.planning.run_objects import (
+from ganger.plan.changing_nodes import ChangingNodes
+from ganger.plan.load import Job, Load, Node, Pods
+from ganger.plan.pod_waits import OwedNodes
+from ganger.plan.queues.admissions import Admissions, was_admitted
+from ganger.plan.repeated_refusals import SkippingWorker
+from ganger.plan.run_objects import (
     RunObjects,
     deletion_of,
     manifest_of_victim,
     name_in_run,
     report_of_start,
 )
-from ganger.replay.planning.unlogged import UnloggedCluster
-from ganger.replay.planning.withdrawals import Withdrawals
-from ganger.replay.simulating.job_controller import JobController, SimulatedJob
+from ganger.plan.unlogged import UnloggedCluster
+from ganger.plan.withdrawals import Withdrawals
+from ganger.simulate.job_controller import JobController, SimulatedJob
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.loop import earliest
 

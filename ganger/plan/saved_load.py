@@ -14,15 +14,15 @@ from msgspec.structs import replace
 
 from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.kube.times import LATEST, rfc3339
+from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.readers.batch import pods_at_once
-from ganger.live.observing.kept_objects import whole
-from ganger.live.observing.observer import Observation
-from ganger.live.reading.files import Moment, Source, Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.replay.planning.load import CannotPlan, Load
-from ganger.replay.planning.recorded_load import LoadReading
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.readers.batch import pods_at_once
+from ganger.domain.workloads.kept.kept_objects import whole
+from ganger.plan.load import CannotPlan, Load
+from ganger.plan.recorded_load import LoadReading
+from ganger.sources.reading.files import Moment, Source, Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 

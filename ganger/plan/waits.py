@@ -5,8 +5,8 @@ from collections.abc import Mapping, Sequence
 import msgspec
 
 from ganger.domain.kube.times import SECOND
-from ganger.queries.report.waits import NO_QUEUE, SIZES, percentile, size_of
-from ganger.replay.planning.load import Load
+from ganger.plan.load import Load
+from ganger.report.waits import NO_QUEUE, SIZES, percentile, size_of
 
 
 class WaitSeconds(msgspec.Struct, frozen=True, rename="camel"):

@@ -1,1 +1,1 @@
-"""Follows a running cluster into a log, for as long as it is asked to."""
+"""`ganger record`: follows a running cluster into a log. Start with `recorder.py`."""

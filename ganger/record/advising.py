@@ -4,17 +4,17 @@ import logging
 from collections.abc import Iterable
 from typing import Final
 
+from ganger.advising.adviser import Adviser
 from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
-from ganger.live.advising.adviser import Adviser
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.jobs.registry import READERS
-from ganger.live.read_kinds.gang_queues import GANG_QUEUE_KINDS
-from ganger.live.reading.needed_kinds import is_only_read
-from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
-from ganger.live.recording.gaps import SHORTEST_US, Gaps
-from ganger.live.recording.obstacles import Obstacle
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.needed_kinds import is_only_read
+from ganger.domain.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
+from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
+from ganger.record.gaps import SHORTEST_US, Gaps
+from ganger.record.obstacles import Obstacle
 from ganger.worker.cluster import Cluster
 
 PAUSE_AFTER_ERROR_US: Final = 60 * SECOND

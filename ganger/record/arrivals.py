@@ -6,8 +6,8 @@ from typing import NamedTuple, TypeAlias
 import msgspec
 
 from ganger.domain.log.events import GapCause
-from ganger.live.api_server.lists import Collection
-from ganger.live.observing.observer import Observation
+from ganger.domain.observing.observer import Observation
+from ganger.sources.api_server.lists import Collection
 
 
 class Scope(NamedTuple):

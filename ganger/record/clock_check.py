@@ -12,7 +12,7 @@ from typing import Final
 
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
-from ganger.live.api_server.errors import ClusterError
+from ganger.sources.api_server.errors import ClusterError
 from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, how_far_from
 from ganger.store.errors import ClockWrong
 from ganger.worker.clocks import SystemClock

@@ -13,16 +13,16 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.observing.gangs.memberships import namings_of
+from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.live.foreign.labelled import Labelled
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.observing.kept_objects import KeptObject, KeptPod
-from ganger.live.observing.memberships import namings_of
-from ganger.live.observing.observed_manifests import read_as
-from ganger.live.observing.observer import UNREADABLE, Observation
-from ganger.live.reading.needed_kinds import BUILT_IN, OWN
-from ganger.live.recording.advising import is_decided_on
-from ganger.live.recording.arrivals import Changed, Scope
+from ganger.domain.workloads.foreign.labelled import Labelled
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.kept.kept_objects import KeptObject, KeptPod
+from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.needed_kinds import BUILT_IN, OWN
+from ganger.record.advising import is_decided_on
+from ganger.record.arrivals import Changed, Scope
 
 _JOB: Final = BatchJobReader.declared.kind
 JOBS: Final = Scope(_JOB.resource, _JOB.name)

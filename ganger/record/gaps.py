@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GapCause, NotWatched
-from ganger.live.recording.arrivals import Scope, WatchBroke
+from ganger.record.arrivals import Scope, WatchBroke
 
 SHORTEST_US: Final = 2 * SECOND
 SETTLE_US: Final = SECOND

@@ -8,9 +8,9 @@ from typing import Final, NamedTuple, Protocol
 from ganger.domain.errors import Forbidden
 from ganger.domain.log.events import Payload
 from ganger.domain.state.state import State
-from ganger.live.recording.arrivals import Arrival
-from ganger.live.recording.obstacles import Obstacle
-from ganger.live.recording.writer import Reconciler
+from ganger.record.arrivals import Arrival
+from ganger.record.obstacles import Obstacle
+from ganger.record.writer import Reconciler
 from ganger.store.leases import UNSETTLED, acquire, release, standing_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S, Peers, own_name

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from threading import Lock
 from typing import Final
 
-from ganger.live.recording.arrivals import (
+from ganger.record.arrivals import (
     Arrival,
     Changed,
     ListBegan,
@@ -19,7 +19,7 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
-from ganger.live.recording.obstacles import STARTING, Obstacle
+from ganger.record.obstacles import STARTING, Obstacle
 
 _MORE_OBJECTS: Final = {"ADDED": 1, "MODIFIED": 0, "DELETED": -1}
 

@@ -17,16 +17,11 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.versions.rules import ClusterVersion
 from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched, Payload
-from ganger.live.advising.missing_rights import SOME_NAMESPACES
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
-from ganger.live.api_server.lists import Collection
-from ganger.live.api_server.watches import newest_version
-from ganger.live.observing.observer import Observation
-from ganger.live.reading.needed_kinds import DECLARED, listed_as, optional_among
-from ganger.live.recording.advising import RecorderAdvice, is_decided_on
-from ganger.live.recording.arrivals import (
+from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.needed_kinds import DECLARED, listed_as, optional_among
+from ganger.domain.workloads.read_scope import SOME_NAMESPACES
+from ganger.record.advising import RecorderAdvice, is_decided_on
+from ganger.record.arrivals import (
     Arrival,
     Changed,
     ListBegan,
@@ -36,17 +31,22 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
-from ganger.live.recording.clock_check import ClockCheck
-from ganger.live.recording.gaps import SETTLE_US, SHORTEST_US, Gaps
-from ganger.live.recording.handover import SchedulerHook, handed_over, refuse_while_scheduled
-from ganger.live.recording.logged_gaps import gaps_by_kind
-from ganger.live.recording.obstacles import CATCHING_UP, Obstacle, obstacle_of
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.recording.reflector import missing_rule
-from ganger.live.recording.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
-from ganger.live.recording.sorter import TICK_S, Sorter
-from ganger.live.recording.unread_scopes import UnreadScopes
-from ganger.live.recording.writer import Keep, RecordWriter
+from ganger.record.clock_check import ClockCheck
+from ganger.record.gaps import SETTLE_US, SHORTEST_US, Gaps
+from ganger.record.handover import SchedulerHook, handed_over, refuse_while_scheduled
+from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.obstacles import CATCHING_UP, Obstacle, obstacle_of
+from ganger.record.progress import RecorderProgress
+from ganger.record.reflector import missing_rule
+from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
+from ganger.record.sorter import TICK_S, Sorter
+from ganger.record.unread_scopes import UnreadScopes
+from ganger.record.writer import Keep, RecordWriter
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
+from ganger.sources.api_server.identity import minor_of_cluster, uid_of_cluster
+from ganger.sources.api_server.lists import Collection
+from ganger.sources.api_server.watches import newest_version
 from ganger.store.errors import (
     ClockWrong,
     StoreError,

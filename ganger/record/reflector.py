@@ -19,13 +19,8 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GapCause
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Silent
-from ganger.live.api_server.identity import uid_of_cluster
-from ganger.live.api_server.lists import PAGE, Collection, page_of
-from ganger.live.api_server.watches import WatchEvent, newest_version, number_of_version, watch, watch_list
-from ganger.live.observing.observer import Observation
-from ganger.live.recording.arrivals import (
+from ganger.domain.observing.observer import Observation
+from ganger.record.arrivals import (
     Arrival,
     Changed,
     ListBegan,
@@ -35,6 +30,11 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Silent
+from ganger.sources.api_server.identity import uid_of_cluster
+from ganger.sources.api_server.lists import PAGE, Collection, page_of
+from ganger.sources.api_server.watches import WatchEvent, newest_version, number_of_version, watch, watch_list
 
 WATCH_TIMEOUTS_S: Final = range(45, 60)
 """Below the client's patience, and below the minute after which load balancers close idle connections."""

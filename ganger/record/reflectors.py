@@ -6,14 +6,14 @@ from contextlib import closing
 from threading import Event, Thread
 from typing import Final, NamedTuple
 
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.discovery import served_kinds
-from ganger.live.api_server.errors import ClusterError
-from ganger.live.api_server.identity import minor_of_cluster
-from ganger.live.api_server.lists import Collection
-from ganger.live.reading.needed_kinds import GROUPS, needed_kinds
-from ganger.live.recording.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
-from ganger.live.recording.reflector import Reflector
+from ganger.domain.workloads.needed_kinds import GROUPS, needed_kinds
+from ganger.record.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
+from ganger.record.reflector import Reflector
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.discovery import served_kinds
+from ganger.sources.api_server.errors import ClusterError
+from ganger.sources.api_server.identity import minor_of_cluster
+from ganger.sources.api_server.lists import Collection
 
 DISCOVER_EVERY_S: Final = 30.0
 TURN_S: Final = 30.0

@@ -3,8 +3,8 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.read_kinds.registry import READ_KINDS
+from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.registry import READ_KINDS
 
 RESOURCES: Final = tuple(
     sorted(

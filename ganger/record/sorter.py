@@ -20,9 +20,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.live.api_server.watches import number_of_version
-from ganger.live.http_client.bursts import PAUSE_S
-from ganger.live.recording.arrivals import (
+from ganger.record.arrivals import (
     Arrival,
     Changed,
     ListEnded,
@@ -31,7 +29,9 @@ from ganger.live.recording.arrivals import (
     WatchBegan,
     WatchBroke,
 )
-from ganger.live.recording.dependencies import JOBS, DependsOn, depends_on, is_job_kind, is_new_pod
+from ganger.record.dependencies import JOBS, DependsOn, depends_on, is_job_kind, is_new_pod
+from ganger.sources.api_server.watches import number_of_version
+from ganger.sources.http_client.bursts import PAUSE_S
 
 HOLD_S: Final = 0.2
 SHORT_HOLD_S: Final = PAUSE_S + 0.01

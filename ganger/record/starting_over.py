@@ -11,9 +11,9 @@ from threading import Event as Flag
 
 from ganger.domain.errors import GangerError
 from ganger.domain.log.events import Keep
-from ganger.live.api_server.client import ApiClient
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.recording.recorder import OUTAGES, RETRY_S, Recorder
+from ganger.record.progress import RecorderProgress
+from ganger.record.recorder import OUTAGES, RETRY_S, Recorder
+from ganger.sources.api_server.client import ApiClient
 from ganger.store.errors import StaleEpoch, StoreError, StoreWentBack
 from ganger.worker.cluster import Cluster
 

@@ -5,8 +5,8 @@ They have no gaps, since the log says nothing of them. An answer that needs one 
 
 from collections.abc import Container, Iterable
 
-from ganger.live.reading.needed_kinds import is_only_read, listed_as
-from ganger.live.recording.arrivals import Scope, WatchBroke
+from ganger.domain.workloads.needed_kinds import is_only_read, listed_as
+from ganger.record.arrivals import Scope, WatchBroke
 
 
 class UnreadScopes:

@@ -15,11 +15,11 @@ from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
+from ganger.domain.observing.journal import Journal, Journaled
+from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.domain.state.state import State
-from ganger.live.observing.journal import Journal, Journaled
-from ganger.live.observing.observer import ObjectName, Observation, Observer, deletion_of
-from ganger.live.recording.arrivals import Scope
-from ganger.live.recording.logged_gaps import gaps_by_kind
+from ganger.record.arrivals import Scope
+from ganger.record.logged_gaps import gaps_by_kind
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 

@@ -1,1 +1,4 @@
-"""Runs a log again: replay, forks, what-if, simulated traces, scenarios, imported recordings."""
+"""`ganger replay` and `ganger log`: makes the decisions of a log again, and exports, imports and prunes logs.
+
+Start with `replay.py`.
+"""

@@ -13,6 +13,7 @@ from typing import Any, Protocol
 
 import msgspec
 
+from ganger.advising.logged_advice import ADVISED, advice_in
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import (
@@ -36,7 +37,6 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.live.advising.logged_advice import ADVISED, advice_in
 from ganger.replay.repeating.advise_again import AdviceAgain
 from ganger.replay.repeating.decide_again import DecisionsAgain, LoggedAttempt, read_attempt
 from ganger.store.beginnings import Start

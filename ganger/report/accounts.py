@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.kube.times import SECOND
-from ganger.queries.report.pod_life import PodLife
-from ganger.queries.report.rows import Period
+from ganger.report.pod_life import PodLife
+from ganger.report.rows import Period
 
 _TOGETHER_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption, unless they were bound after it."""

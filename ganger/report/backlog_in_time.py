@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.times import LATEST
-from ganger.queries.past.gpus_in_time import sampled
-from ganger.queries.report.rows import JobRow, Period, Projection, capacity_periods
+from ganger.report.gpus_in_time import sampled
+from ganger.report.rows import JobRow, Period, Projection, capacity_periods
 
 
 class Level(NamedTuple):

@@ -16,14 +16,14 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import Maker
-from ganger.live.jobs.ownership import OwnerLines
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.viewing import root_of
-from ganger.live.reading.other_kinds import other_kind_named
-from ganger.queries.report.parts import Part
-from ganger.queries.report.pod_life import ON_NODE, PodLife
-from ganger.queries.report.tracked_job import TrackedJob
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.ownership import OwnerLines
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.domain.workloads.other_kinds import other_kind_named
+from ganger.report.parts import Part
+from ganger.report.pod_life import ON_NODE, PodLife
+from ganger.report.tracked_job import TrackedJob
 
 REPEATING: Final = frozenset({"CronJob", "CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
 """The kinds whose objects only make jobs. Each of those is a run of its own."""

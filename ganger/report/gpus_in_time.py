@@ -18,10 +18,10 @@ from msgspec.structs import replace
 from ganger.domain.gpus.cards import Gpus, as_number
 from ganger.domain.kube.times import LATEST, parse_rfc3339
 from ganger.domain.kube.wording import guessed_shares
-from ganger.queries.past.timeline import GpusInTime, Timeline, TimelineMoment
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.rows import Period, Projection, capacity_periods, lasting
-from ganger.queries.report.tracker import FORMAT
+from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
+from ganger.report.projection import projection_of
+from ganger.report.rows import Period, Projection, capacity_periods, lasting
+from ganger.report.tracker import FORMAT
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import ReportCache
 from ganger.worker.cluster import Cluster

@@ -10,8 +10,8 @@ from typing import TypeAlias
 
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.needs import Need
-from ganger.queries.report.flow import Flow
-from ganger.queries.report.rows import Capacity, Health, JobRow, Period, lasting
+from ganger.report.flow import Flow
+from ganger.report.rows import Capacity, Health, JobRow, Period, lasting
 
 _Asks: TypeAlias = tuple[Need, ...]
 _Sinks: TypeAlias = tuple[tuple[str, Gpus, int], ...]

@@ -20,15 +20,15 @@ from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment, read_template
-from ganger.live.creation.as_created import with_policies
-from ganger.live.jobs.owners import Maker
-from ganger.live.jobs.reader import JobReader, Progress
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.observing.kept_objects import KeptPodSpec
-from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.policies import LIMIT_RANGE
-from ganger.queries.report.pod_life import Seen
+from ganger.domain.workloads.creation.as_created import with_policies
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.reader import JobReader, Progress
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.kept.kept_objects import KeptPodSpec
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
+from ganger.report.pod_life import Seen
 
 QUEUED_KINDS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
 """A log has each of these objects twice under one key: as it was read, and as a group."""

@@ -3,7 +3,7 @@
 import msgspec
 
 from ganger.domain.gpus.cards import Gpus
-from ganger.queries.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, PodLife
+from ganger.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, PodLife
 
 
 def _by_stage() -> list[int]:

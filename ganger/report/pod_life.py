@@ -18,9 +18,9 @@ from ganger.domain.gpus.fractions import GpuFraction
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.owners import Maker
-from ganger.live.reporters.kubelet import containers_in
-from ganger.queries.report.rows import Period
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.report.rows import Period
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 

@@ -11,19 +11,19 @@ from typing import Final
 
 import msgspec
 
+from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import LISTS, lacks_other_namespaces
-from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.past.gaps import OVERDUE_US, gap_notes
-from ganger.queries.past.timeline import DAY
-from ganger.queries.report.rows import Capacity, JobRow, Projection
-from ganger.queries.report.shared_claims import with_claims_divided
-from ganger.queries.report.tracker import FORMAT, JobTracker
-from ganger.queries.times.time_window import until_now
+from ganger.domain.workloads.read_scope import LISTS, lacks_other_namespaces
+from ganger.history.gaps import OVERDUE_US, gap_notes
+from ganger.history.time_window import until_now
+from ganger.history.timeline import DAY
+from ganger.report.rows import Capacity, JobRow, Projection
+from ganger.report.shared_claims import with_claims_divided
+from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
 from ganger.store.report_cache import Kept, ReportCache

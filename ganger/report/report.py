@@ -17,9 +17,9 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD, as_number, rounded_up
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import guessed_shares, number_of, so_many
-from ganger.queries.report.idle import idle_time
-from ganger.queries.report.rows import Health, JobRow, Period, Projection, lasting
-from ganger.queries.report.totals import (
+from ganger.report.idle import idle_time
+from ganger.report.rows import Health, JobRow, Period, Projection, lasting
+from ganger.report.totals import (
     GpuHours,
     GroupBy,
     Report,
@@ -29,7 +29,7 @@ from ganger.queries.report.totals import (
     check_grouping,
     label_in,
 )
-from ganger.queries.report.waits import NO_QUEUE, SIZES, percentile, size_of
+from ganger.report.waits import NO_QUEUE, SIZES, percentile, size_of
 
 _NONE: Final = NO_QUEUE
 _UNKNOWN_MODEL: Final = "(unknown)"

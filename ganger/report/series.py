@@ -10,7 +10,7 @@ from itertools import accumulate, pairwise
 from typing import NamedTuple
 
 from ganger.domain.gpus.cards import CARD
-from ganger.queries.report.rows import Period, Projection, capacity_periods
+from ganger.report.rows import Period, Projection, capacity_periods
 
 
 class Series(NamedTuple):

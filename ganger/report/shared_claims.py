@@ -8,7 +8,7 @@ from itertools import accumulate
 from msgspec.structs import replace
 
 from ganger.domain.kube.times import LATEST
-from ganger.queries.report.rows import JobRow, Period
+from ganger.report.rows import JobRow, Period
 
 
 def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:

@@ -4,7 +4,7 @@ from msgspec.structs import astuple
 
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of
-from ganger.queries.report.totals import GpuHours, Report, ReportGroup
+from ganger.report.totals import GpuHours, Report, ReportGroup
 
 
 def summary_of(report: Report) -> list[str]:

@@ -17,12 +17,12 @@ from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.needs import Need
 from ganger.domain.jobs.life import Life, Stage, stage_of
 from ganger.domain.kube.times import LATEST
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.queries.report.accounts import Accounts
-from ganger.queries.report.parts import Part
-from ganger.queries.report.pod_counts import PodCounts
-from ganger.queries.report.pod_life import GATED, ON_NODE, PodLife
-from ganger.queries.report.rows import JobRow, Period
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.report.accounts import Accounts
+from ganger.report.parts import Part
+from ganger.report.pod_counts import PodCounts
+from ganger.report.pod_life import GATED, ON_NODE, PodLife
+from ganger.report.rows import JobRow, Period
 
 _JOB: Final = BatchJobReader.declared.name
 

@@ -12,7 +12,7 @@ from ganger.domain.kube.node_readiness import is_ready
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment
-from ganger.queries.report.rows import Capacity, Health
+from ganger.report.rows import Capacity, Health
 
 
 class NodeSteps(msgspec.Struct):

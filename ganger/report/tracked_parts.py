@@ -16,17 +16,17 @@ from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment
-from ganger.live.jobs.owners import Maker, Owner
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.viewing import root_of
-from ganger.live.observing.verdicts import ADMITTED, SCHEDULED
-from ganger.live.reporters.kai import KAI_SCHEDULER, is_held_by_queue
-from ganger.queries.observed_preemptions import PREEMPTION_REASONS
-from ganger.queries.report.filing import REPEATING, Filing, is_job_kind
-from ganger.queries.report.parts import QUEUED_KINDS, UNREADABLE, Part, TemplateGpus
-from ganger.queries.report.tracked_job import TrackedJob
-from ganger.queries.report.tracked_nodes import TrackedNodes
-from ganger.queries.report.tracked_pods import SERVICES, TrackedPods
+from ganger.domain.workloads.jobs.owners import Maker, Owner
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.domain.workloads.kept.verdicts import ADMITTED, SCHEDULED
+from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_held_by_queue
+from ganger.history.observed_preemptions import PREEMPTION_REASONS
+from ganger.report.filing import REPEATING, Filing, is_job_kind
+from ganger.report.parts import QUEUED_KINDS, UNREADABLE, Part, TemplateGpus
+from ganger.report.tracked_job import TrackedJob
+from ganger.report.tracked_nodes import TrackedNodes
+from ganger.report.tracked_pods import SERVICES, TrackedPods
 
 _NAMES_JOB: Final = re.compile(rb'"ownerReferences"|"labels"')
 

@@ -13,13 +13,13 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import Maker
-from ganger.live.jobs.viewing import root_of
-from ganger.queries.observed_preemptions import PREEMPTION_REASONS
-from ganger.queries.report.filing import Filing
-from ganger.queries.report.pod_life import ON_NODE, PodLife, Seen
-from ganger.queries.report.tracked_job import TrackedJob
-from ganger.queries.report.tracked_nodes import TrackedNodes
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.history.observed_preemptions import PREEMPTION_REASONS
+from ganger.report.filing import Filing
+from ganger.report.pod_life import ON_NODE, PodLife, Seen
+from ganger.report.tracked_job import TrackedJob
+from ganger.report.tracked_nodes import TrackedNodes
 
 _OLD_US: Final = 3600 * SECOND
 SERVICES: Final = ("Deployment/", "LeaderWorkerSet/", "ReplicaSet/", "StatefulSet/")

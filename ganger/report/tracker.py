@@ -16,17 +16,17 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment, read_metadata
-from ganger.live.jobs.makers import Makers
-from ganger.live.read_kinds.kueue import LOCAL_QUEUE
-from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.queries.observed_preemptions import PREEMPTION_REASONS
-from ganger.queries.report.filing import Filing, OpenJobs, is_job_kind
-from ganger.queries.report.pod_life import Seen
-from ganger.queries.report.rows import Capacity, JobRow
-from ganger.queries.report.tracked_job import TrackedJob
-from ganger.queries.report.tracked_nodes import NodeSteps, TrackedNodes
-from ganger.queries.report.tracked_parts import TrackedParts
-from ganger.queries.report.tracked_pods import TrackedPods
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.history.observed_preemptions import PREEMPTION_REASONS
+from ganger.report.filing import Filing, OpenJobs, is_job_kind
+from ganger.report.pod_life import Seen
+from ganger.report.rows import Capacity, JobRow
+from ganger.report.tracked_job import TrackedJob
+from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
+from ganger.report.tracked_parts import TrackedParts
+from ganger.report.tracked_pods import TrackedPods
 from ganger.worker.cluster import Cluster
 
 FORMAT: Final = 4

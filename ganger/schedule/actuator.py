@@ -10,7 +10,7 @@ from ganger.domain.log.events import Event, Payload
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.live.scheduling.requests import Requests
+    from ganger.schedule.requests import Requests
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,11 +18,11 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
 from ganger.domain.state.state import State
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
-from ganger.live.scheduling.last_check import decision_about, missing_members, node_problem
-from ganger.live.scheduling.pod_requests import BIND, CHECK, PodRequests, binding_refused
-from ganger.live.scheduling.requests import ServerAnswer
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
+from ganger.schedule.last_check import decision_about, missing_members, node_problem
+from ganger.schedule.pod_requests import BIND, CHECK, PodRequests, binding_refused
+from ganger.schedule.requests import ServerAnswer
 
 POSITION_ANNOTATION: Final = "ganger.dev/log-position"
 """On a bound Pod: the position of its PodAssumed in the log."""

@@ -9,7 +9,7 @@ from typing import Any
 
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
-from ganger.live.scheduling.status_patches import condition_in
+from ganger.schedule.status_patches import condition_in
 
 
 def is_victim(pod: Pod) -> bool:

@@ -20,11 +20,11 @@ from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodNominated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.disruptions import is_disrupted, is_disrupted_by_others, is_victim
-from ganger.live.scheduling.last_check import decision_about
-from ganger.live.scheduling.pod_requests import CHECK, PodRequests, binding_refused
-from ganger.live.scheduling.requests import ServerAnswer
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.disruptions import is_disrupted, is_disrupted_by_others, is_victim
+from ganger.schedule.last_check import decision_about
+from ganger.schedule.pod_requests import CHECK, PodRequests, binding_refused
+from ganger.schedule.requests import ServerAnswer
 
 _MARK, _DELETE, _SPARE = "mark the victim", "delete the victim", "spare the victim"
 _NOT_TRIED: Final = (None, Lane.GATED, Lane.INCOMPLETE)

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from ganger.domain.log.events import GroupAttempted
-from ganger.live.recording.obstacles import Obstacle
+from ganger.record.obstacles import Obstacle
 from ganger.worker.cluster import Cluster
 
 

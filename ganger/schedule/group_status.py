@@ -6,8 +6,8 @@ from typing import Any, NamedTuple
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import DISRUPTION_TARGET, Condition, Group
 from ganger.domain.state.state import State
-from ganger.live.scheduling.disruptions import is_disrupted, is_own
-from ganger.live.scheduling.status_patches import changed_conditions, condition_in
+from ganger.schedule.disruptions import is_disrupted, is_own
+from ganger.schedule.status_patches import changed_conditions, condition_in
 
 
 class WantedOfGroup(NamedTuple):

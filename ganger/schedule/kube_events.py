@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Final
 
-from ganger.domain.explaining.kube_events import PREEMPTED, RELEASED, What, cut
+from ganger.domain.describing.kube_events import PREEMPTED, RELEASED, What, cut
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Pod
-from ganger.live.scheduling.requests import MERGE_PATCH, Requests, ServerAnswer, WriteRequest
-from ganger.live.scheduling.status_patches import pause_after
+from ganger.schedule.requests import MERGE_PATCH, Requests, ServerAnswer, WriteRequest
+from ganger.schedule.status_patches import pause_after
 
 EVERY_US: Final = SECOND // 50
 BURST: Final = 100

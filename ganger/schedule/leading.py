@@ -13,8 +13,8 @@ from collections.abc import Callable
 from threading import Event, Thread
 from typing import Final, Self
 
-from ganger.live.recording.handover import LOOK_S
-from ganger.live.recording.obstacles import Obstacle, obstacle_of
+from ganger.record.handover import LOOK_S
+from ganger.record.obstacles import Obstacle, obstacle_of
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
 from ganger.store.leases import UNSETTLED, Lease, acquire, release, renew, standing_of

@@ -15,13 +15,13 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.live.api_server.watches import number_of_version
-from ganger.live.read_kinds.published_policy import LEASES, POLICY, policy_annotation
-from ganger.live.recording.handover import LOOK_S
-from ganger.live.recording.obstacles import Obstacle
-from ganger.live.scheduling.leading import TRUSTED_S, Lead
-from ganger.live.scheduling.probes import Probe
-from ganger.live.scheduling.requests import Requests, ServerAnswer, WriteRequest
+from ganger.domain.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
+from ganger.record.handover import LOOK_S
+from ganger.record.obstacles import Obstacle
+from ganger.schedule.leading import TRUSTED_S, Lead
+from ganger.schedule.probes import Probe
+from ganger.schedule.requests import Requests, ServerAnswer, WriteRequest
+from ganger.sources.api_server.watches import number_of_version
 from ganger.worker.clocks import wall_us
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import BEAT_S

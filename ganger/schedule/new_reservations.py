@@ -6,7 +6,7 @@ nothing changes. The notes name no node and no other job.
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.explaining.kube_events import What
+from ganger.domain.describing.kube_events import What
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from itertools import filterfalse, islice
 from typing import Final, NamedTuple
 
-from ganger.domain.explaining.avoided_nodes import avoided_nodes
+from ganger.domain.describing.avoided_nodes import avoided_nodes
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, next_timer, reservations

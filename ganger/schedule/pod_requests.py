@@ -14,8 +14,8 @@ from typing import Any, Final, Literal
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.objects import Pod
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.requests import ServerAnswer, WriteRequest, pod_path
 
 FIRST_PAUSE_US: Final = SECOND // 10
 LONGEST_PAUSE_US: Final = 10 * SECOND

@@ -10,9 +10,9 @@ from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.objects import POD_GROUP, POD_SCHEDULED, Condition, Pod
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
-from ganger.live.observing.verdicts import GATED
-from ganger.live.scheduling.requests import pod_path
-from ganger.live.scheduling.status_patches import changed_conditions
+from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.schedule.requests import pod_path
+from ganger.schedule.status_patches import changed_conditions
 
 
 class WantedOfPod(NamedTuple):

@@ -5,10 +5,10 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final, NamedTuple
 
-from ganger.live.recording.obstacles import Obstacle, Reason
-from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.live.scheduling.requests import ServerAnswer, WriteRequest, pod_path
-from ganger.live.scheduling.rights import REVIEWS, NeededRight, review_of
+from ganger.record.obstacles import Obstacle, Reason
+from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.requests import ServerAnswer, WriteRequest, pod_path
+from ganger.schedule.rights import REVIEWS, NeededRight, review_of
 
 
 class Probe(NamedTuple):

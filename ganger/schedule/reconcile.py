@@ -12,15 +12,15 @@ import msgspec
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
+from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
-from ganger.live.observing.observed_manifests import read_as
-from ganger.live.observing.observer import UNREADABLE, Observation
-from ganger.live.observing.verdicts import ADMITTED
-from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.live.reading.needed_kinds import OWN
-from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListPart
-from ganger.live.reporters.kubelet import is_rejection
+from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.kept.verdicts import ADMITTED
+from ganger.domain.workloads.needed_kinds import OWN
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.reporters.kubelet import is_rejection
+from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart
 
 
 class _PodScheduler(msgspec.Struct, rename="camel"):

@@ -16,15 +16,15 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 
 import msgspec
 
-from ganger.live.api_server.client import seconds_to_wait
-from ganger.live.api_server.connection_problems import problem_with
-from ganger.live.api_server.credentials import Credentials
-from ganger.live.api_server.errors import ClusterError
-from ganger.live.api_server.kubeconfig import Access
-from ganger.live.api_server.proxies import proxy_for
-from ganger.live.api_server.tls import tls_context
-from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of
-from ganger.live.http_client.urls import parse_url
+from ganger.sources.api_server.client import seconds_to_wait
+from ganger.sources.api_server.connection_problems import problem_with
+from ganger.sources.api_server.credentials import Credentials
+from ganger.sources.api_server.errors import ClusterError
+from ganger.sources.api_server.kubeconfig import Access
+from ganger.sources.api_server.proxies import proxy_for
+from ganger.sources.api_server.tls import tls_context
+from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of
+from ganger.sources.http_client.urls import parse_url
 
 CONNECTIONS: Final = 16
 PATIENCE_S: Final = 40

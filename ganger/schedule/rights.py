@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.reading.needed_kinds import OWN
-from ganger.live.recording.reflectors import collections_of
+from ganger.domain.workloads.needed_kinds import OWN
+from ganger.record.reflectors import collections_of
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
 
 REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 

@@ -8,26 +8,26 @@ from threading import Event as Flag
 
 from ganger.domain.errors import GangerError
 from ganger.domain.log.events import Keep, SchedulerConfigured
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import ClusterError
-from ganger.live.api_server.identity import uid_of_cluster
-from ganger.live.recording.clock_check import ClockCheck
-from ganger.live.recording.handover import LOOK_S, SchedulerRole
-from ganger.live.recording.obstacles import STARTING, Obstacle, obstacle_of
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.recording.recorder import OUTAGES, Recorder
-from ganger.live.recording.starting_over import has_gone_back
-from ganger.live.recording.writer import check_same_record
-from ganger.live.scheduling.configuring import Configuring
-from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.live.scheduling.leading import Candidate, Lead
-from ganger.live.scheduling.name_lease import NameLease, lease_probe
-from ganger.live.scheduling.probes import MAY_BIND, MAY_READ, Probe, binding_probe
-from ganger.live.scheduling.requests import RequestPool
-from ganger.live.scheduling.rights import check_rights
-from ganger.live.scheduling.status_reporter import Because, StatusReporter
-from ganger.live.scheduling.term import Term
-from ganger.live.scheduling.watchdog import TRY_EVERY_S, Watchdog
+from ganger.record.clock_check import ClockCheck
+from ganger.record.handover import LOOK_S, SchedulerRole
+from ganger.record.obstacles import STARTING, Obstacle, obstacle_of
+from ganger.record.progress import RecorderProgress
+from ganger.record.recorder import OUTAGES, Recorder
+from ganger.record.starting_over import has_gone_back
+from ganger.record.writer import check_same_record
+from ganger.schedule.configuring import Configuring
+from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.leading import Candidate, Lead
+from ganger.schedule.name_lease import NameLease, lease_probe
+from ganger.schedule.probes import MAY_BIND, MAY_READ, Probe, binding_probe
+from ganger.schedule.requests import RequestPool
+from ganger.schedule.rights import check_rights
+from ganger.schedule.status_reporter import Because, StatusReporter
+from ganger.schedule.term import Term
+from ganger.schedule.watchdog import TRY_EVERY_S, Watchdog
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import ClusterError
+from ganger.sources.api_server.identity import uid_of_cluster
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import own_name

@@ -14,7 +14,7 @@ from typing import Any, Final, Protocol
 
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.objects import Condition
-from ganger.live.scheduling.requests import Requests, ServerAnswer, WriteRequest
+from ganger.schedule.requests import Requests, ServerAnswer, WriteRequest
 
 MOST_IN_FLIGHT: Final = 8
 """Half of the connections, so that a binding finds a free one."""

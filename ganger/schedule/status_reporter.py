@@ -12,8 +12,8 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
 from typing import Final, TypeAlias
 
-from ganger.domain.explaining.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
-from ganger.domain.explaining.setbacks import setback_told
+from ganger.domain.describing.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
+from ganger.domain.describing.setbacks import setback_told
 from ganger.domain.kube.messages import (
     AVOIDED_NODES_MESSAGE,
     HELD_ROOM_MESSAGE,
@@ -26,15 +26,15 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.live.scheduling.group_status import wanted_of_group
-from ganger.live.scheduling.kube_events import EventWriter
-from ganger.live.scheduling.new_reservations import NewReservations
-from ganger.live.scheduling.outdated_statuses import MOST_A_TURN, OutdatedStatuses
-from ganger.live.scheduling.pod_status import ignored_topology, wanted_of
-from ganger.live.scheduling.short_gangs import ShortGangs
-from ganger.live.scheduling.status_patches import StatusPatches
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.group_status import wanted_of_group
+from ganger.schedule.kube_events import EventWriter
+from ganger.schedule.new_reservations import NewReservations
+from ganger.schedule.outdated_statuses import MOST_A_TURN, OutdatedStatuses
+from ganger.schedule.pod_status import ignored_topology, wanted_of
+from ganger.schedule.short_gangs import ShortGangs
+from ganger.schedule.status_patches import StatusPatches
 from ganger.worker.cluster import Cluster
 
 SHORT: Final = What("GangShort", "Warning", "Binding")

@@ -7,21 +7,21 @@ from typing import Final
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, Payload
 from ganger.domain.state.state import State
-from ganger.live.recording.arrivals import Arrival
-from ganger.live.recording.handover import SchedulerRole
-from ganger.live.recording.obstacles import Obstacle
-from ganger.live.recording.writer import Reconciler
-from ganger.live.scheduling.actuator import Actuator, TurnContext
-from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.claims.claim_actuator import ClaimActuator
-from ganger.live.scheduling.configuring import Configuring
-from ganger.live.scheduling.evictor import Evictor
-from ganger.live.scheduling.leading import Lead
-from ganger.live.scheduling.name_lease import NameLease
-from ganger.live.scheduling.reconcile import Reconciling, ResourceVersions
-from ganger.live.scheduling.requests import Requests
-from ganger.live.scheduling.status_reporter import StatusReporter
-from ganger.live.scheduling.stuck_pods import StuckPods
+from ganger.record.arrivals import Arrival
+from ganger.record.handover import SchedulerRole
+from ganger.record.obstacles import Obstacle
+from ganger.record.writer import Reconciler
+from ganger.schedule.actuator import Actuator, TurnContext
+from ganger.schedule.binder import Binder
+from ganger.schedule.claims.claim_actuator import ClaimActuator
+from ganger.schedule.configuring import Configuring
+from ganger.schedule.evictor import Evictor
+from ganger.schedule.leading import Lead
+from ganger.schedule.name_lease import NameLease
+from ganger.schedule.reconcile import Reconciling, ResourceVersions
+from ganger.schedule.requests import Requests
+from ganger.schedule.status_reporter import StatusReporter
+from ganger.schedule.stuck_pods import StuckPods
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import LIVE, Decider
 

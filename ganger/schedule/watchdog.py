@@ -13,12 +13,12 @@ from contextlib import closing, contextmanager
 from threading import Event, Thread
 from typing import Final
 
-from ganger.live.api_server.kubeconfig import Access
-from ganger.live.recording.obstacles import Obstacle, Reason
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.scheduling.leading import Lead
-from ganger.live.scheduling.probes import Probe
-from ganger.live.scheduling.requests import RequestPool, Requests, ServerAnswer
+from ganger.record.obstacles import Obstacle, Reason
+from ganger.record.progress import RecorderProgress
+from ganger.schedule.leading import Lead
+from ganger.schedule.probes import Probe
+from ganger.schedule.requests import RequestPool, Requests, ServerAnswer
+from ganger.sources.api_server.kubeconfig import Access
 
 LOOK_S: Final = 0.25
 TRY_EVERY_S: Final = 5

@@ -12,7 +12,7 @@ from typing import Generic, TypeVar
 from ganger.domain.jobs.life import Life, stage_of
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
-from ganger.replay.simulating.gpu_use import GpuUse
+from ganger.simulate.gpu_use import GpuUse
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.loop import Worker
 

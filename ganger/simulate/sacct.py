@@ -17,8 +17,8 @@ from math import ceil
 from typing import Final
 
 from ganger.domain.kube.wording import named
-from ganger.replay.simulating.sacct_gpus import GpuTally, is_device
-from ganger.replay.simulating.trace_jobs import (
+from ganger.simulate.sacct_gpus import GpuTally, is_device
+from ganger.simulate.trace_jobs import (
     GPU,
     LONGEST_DEADLINE,
     MOST_OF_A_JOB,
@@ -27,7 +27,7 @@ from ganger.replay.simulating.trace_jobs import (
     from_zero,
     quantities,
 )
-from ganger.replay.simulating.trace_tables import (
+from ganger.simulate.trace_tables import (
     DAY_S,
     BadTrace,
     Row,

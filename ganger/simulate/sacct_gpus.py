@@ -17,7 +17,7 @@ from typing import Final
 from ganger.domain.gpus.cards import CARD, Gpus, Share, mig_share, rounded_up
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import named, number_of, so_many
-from ganger.replay.simulating.trace_tables import Seconds
+from ganger.simulate.trace_tables import Seconds
 
 _GPU: Final = "gres/gpu"
 _SHARED: Final = ("gres/shard", "gres/mps")

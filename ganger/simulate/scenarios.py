@@ -14,22 +14,22 @@ from typing import Any, NotRequired, TypeAlias, TypedDict
 import msgspec
 
 from ganger.domain.admission.documents import read_documents
+from ganger.domain.describing.queue_listing import order_at
 from ganger.domain.errors import GangerError, NotFound, Refused
-from ganger.domain.explaining.queue_listing import order_at
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
 from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
-from ganger.queries.times.moments import span_of
-from ganger.queries.why.question import why
-from ganger.replay.simulating.expected_claims import (
+from ganger.history.times.moments import span_of
+from ganger.simulate.expected_claims import (
     ExpectedAllocation,
     check_claims,
     check_selected_node,
     check_volume,
 )
-from ganger.replay.simulating.recorded_texts import loose, translated
+from ganger.simulate.recorded_texts import loose, translated
 from ganger.store.engine import Store
 from ganger.store.files.compression import read_whole
+from ganger.why.question import why
 from ganger.worker import podgc
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster

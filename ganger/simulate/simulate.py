@@ -10,10 +10,10 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
-from ganger.queries.report.waits import percentile
-from ganger.replay.simulating.job_controller import JobController, SimulatedJob, uids
-from ganger.replay.simulating.trace_jobs import Job, priority_class
-from ganger.replay.simulating.traces import Trace
+from ganger.report.waits import percentile
+from ganger.simulate.job_controller import JobController, SimulatedJob, uids
+from ganger.simulate.trace_jobs import Job, priority_class
+from ganger.simulate.traces import Trace
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster

@@ -7,7 +7,7 @@ from typing import Any
 
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.replay.simulating.trace_tables import Seconds
+from ganger.simulate.trace_tables import Seconds
 
 GPU = "nvidia.com/gpu"
 GPU_MODEL = "ganger.dev/gpu-model"

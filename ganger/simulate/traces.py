@@ -16,8 +16,8 @@ from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of, quantity_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.replay.simulating import sacct
-from ganger.replay.simulating.trace_jobs import (
+from ganger.simulate import sacct
+from ganger.simulate.trace_jobs import (
     GPU,
     GPU_MODEL,
     LONGEST_DEADLINE,
@@ -28,7 +28,7 @@ from ganger.replay.simulating.trace_jobs import (
     from_zero,
     quantities,
 )
-from ganger.replay.simulating.trace_tables import BadTrace, Row, Table, from_day_number, may_be_day_number
+from ganger.simulate.trace_tables import BadTrace, Row, Table, from_day_number, may_be_day_number
 
 __all__ = ["GPU", "NAMESPACE", "BadTrace", "Job", "Trace", "node_manifest", "read_trace", "without_limits"]
 

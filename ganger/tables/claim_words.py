@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_class
-from ganger.queries.tables.status_words import Shown
+from ganger.tables.status_words import Shown
 
 _ACCESS_MODES: Final = {
     "ReadWriteOnce": "RWO",

@@ -6,7 +6,7 @@ from typing import Any
 import yaml
 
 from ganger.domain.admission.documents import needs_quotes
-from ganger.queries.tables.unsafe_characters import UNSAFE, escaped
+from ganger.tables.unsafe_characters import UNSAFE, escaped
 
 
 class _Dumper(yaml.SafeDumper):

@@ -13,8 +13,8 @@ from ganger.domain.kube.resources import PODS, amounts_of
 from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_gpus import counts_in, gpus_of_pods
+from ganger.why.case.case import Case
+from ganger.why.case.job_gpus import counts_in, gpus_of_pods
 from ganger.worker.cluster import Cluster
 
 NOT_READY, CORDONED, TAINTED, OPEN = STATES = ("NotReady", "cordoned", "tainted", "open")

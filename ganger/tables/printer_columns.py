@@ -8,8 +8,8 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.resources import CPU, MEMORY, PODS, amounts_of, quantity_of
-from ganger.queries.tables import claim_words
-from ganger.queries.tables.status_words import (
+from ganger.tables import claim_words
+from ganger.tables.status_words import (
     Shown,
     conditions,
     first_seen,
@@ -25,7 +25,7 @@ from ganger.queries.tables.status_words import (
     target_of,
     text_of,
 )
-from ganger.queries.tables.table_facts import Facts, GroupFacts
+from ganger.tables.table_facts import Facts, GroupFacts
 
 NONE: Final = "<none>"
 """What a cell has where the object has nothing."""

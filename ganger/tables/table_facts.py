@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, Kind
 
 if TYPE_CHECKING:  # a command that asks a server has no State
-    from ganger.domain.explaining.figures import Quorum
+    from ganger.domain.describing.figures import Quorum
     from ganger.domain.state.state import State
 
 
@@ -73,10 +73,10 @@ def _devices(state: "State") -> list[str]:
 
 
 def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict[str, GroupFacts]:
-    from ganger.domain.explaining.figures import VerdictKind
-    from ganger.domain.explaining.question import Question, ended_below, group_verdict, quorum_part
-    from ganger.domain.explaining.queue_listing import BINDING
+    from ganger.domain.describing.figures import VerdictKind
+    from ganger.domain.describing.queue_listing import BINDING
     from ganger.domain.state.queue import Lane
+    from ganger.why.explaining.question import Question, ended_below, group_verdict, quorum_part
 
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None

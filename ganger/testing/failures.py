@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final
 
-from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summary_of
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event, GroupAttempted, PodAdded

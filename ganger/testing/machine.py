@@ -21,8 +21,8 @@ from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
+from ganger.domain.describing.event_summaries import summary_of
 from ganger.domain.errors import CorruptLog, PositionConflict
-from ganger.domain.explaining.event_summaries import summary_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev

@@ -2,9 +2,6 @@
 
 import msgspec
 
-from ganger.domain.explaining.explain import attempt_at, explain
-from ganger.domain.explaining.question import Binding
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -12,9 +9,12 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.queries.why.answer.conclusions import Conclusions, explanation_of
-from ganger.queries.why.answer.explanation import Explanation
 from ganger.testing.manifests import Manifest, key_of
+from ganger.why.answer.conclusions import Conclusions, explanation_of
+from ganger.why.answer.explanation import Explanation
+from ganger.why.explaining.explain import attempt_at, explain
+from ganger.why.explaining.question import Binding
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.clocks import START
 from ganger.worker.livelock import bounded_steps
 

@@ -1,1 +1,1 @@
-"""Compares a cluster with and without a change."""
+"""`ganger whatif`: compares a cluster with and without a change. Start with `whatif.py`."""

@@ -11,13 +11,13 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.reader import PodRole
-from ganger.live.queues.kueue.reading import has_queues, kueue_reading
-from ganger.live.read_kinds.kueue import KUEUE_GROUP
-from ganger.replay.comparing.kueue_turns import case_in, holds_quota, kueue_turns
-from ganger.replay.comparing.submissions import QueueAnswer, Submission, jobs_among, submitted
-from ganger.replay.forking.forks import Fork
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.queues.kueue.reading import has_queues, kueue_reading
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.whatif.kueue_turns import case_in, holds_quota, kueue_turns
+from ganger.whatif.submissions import QueueAnswer, Submission, jobs_among, submitted
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER
 

@@ -6,11 +6,11 @@ from typing import Literal
 
 import msgspec
 
-from ganger.live.jobs.makers import Makers
-from ganger.replay.comparing.drain import DrainedPod
-from ganger.replay.comparing.still_waiting import WaitingJobs
-from ganger.replay.forking.forks import Fork
-from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.whatif.drain import DrainedPod
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome, WhatIfPart
+from ganger.whatif.still_waiting import WaitingJobs
 
 JobEffect = Literal["starts", "spared", "moves", "waits", "stops", "unknown", "differs"]
 

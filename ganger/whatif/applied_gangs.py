@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.foreign.kueue import Kueue
-from ganger.live.foreign.registry import adapter_for
-from ganger.live.jobs.pods_of_jobs import name_in
-from ganger.queries.why.trial.as_observed import as_observed
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.foreign.kueue import Kueue
+from ganger.domain.workloads.foreign.registry import adapter_for
+from ganger.domain.workloads.jobs.pods_of_jobs import name_in
+from ganger.why.trial.as_observed import as_observed
+from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster
 

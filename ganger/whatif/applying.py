@@ -11,16 +11,16 @@ from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import has_listed_all, lacks_other_namespaces
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.pods_of_jobs import name_in, qualified_kind
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.queries.why.trial.read_edits import declared_for, read_edit, ref_of
-from ganger.queries.why.trial.trial import Trial
-from ganger.replay.comparing.applied_gangs import apply_gang, is_gang
-from ganger.replay.comparing.immutable_fields import as_updated
-from ganger.replay.comparing.manifest_checks import check_manifest, refuse
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
+from ganger.whatif.applied_gangs import apply_gang, is_gang
+from ganger.whatif.immutable_fields import as_updated
+from ganger.whatif.manifest_checks import check_manifest, refuse
+from ganger.why.trial.read_edits import declared_for, read_edit, ref_of
+from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster
 

@@ -7,13 +7,13 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, Kind, kind_named, known_kind
 from ganger.domain.log.events import ObjectGone, Payload
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.lookup.made_by import is_workload
-from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import stored_workload
-from ganger.queries.why.trial.read_edits import deletion_of
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.lookup.made_by import is_workload
+from ganger.history.lookup.named_jobs import JobFinder
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import stored_workload
+from ganger.why.trial.read_edits import deletion_of
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster
 

@@ -22,11 +22,11 @@ from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, counted_among
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import owner_of
-from ganger.live.jobs.reader import is_active
-from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
-from ganger.replay.forking.forks import Fork
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.worker.cluster import USER, Cluster, random_uid
 
 _MIRROR: Final = "kubernetes.io/config.mirror"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group
 from ganger.domain.state.state import State
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.whatif.forking.outcomes import WhatIfPart
 
 
 class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):

@@ -4,11 +4,11 @@ from collections.abc import Container, Iterator
 from itertools import islice
 from typing import Final
 
-from ganger.queries.waiting.held_gangs import held_gangs
-from ganger.queries.why.trial.dry_run_scheduler import DryRunScheduler
-from ganger.queries.why.trial.unknown_room import why_unknown
-from ganger.replay.forking.forks import Fork
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.why.trial.dry_run_scheduler import DryRunScheduler
+from ganger.why.trial.unknown_room import why_unknown
+from ganger.why.waiting.held_gangs import held_gangs
 
 _MOST: Final = 100
 """No more of them are judged."""

@@ -18,10 +18,10 @@ from ganger.domain.admission.templates import pod_of
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.node_selectors import label_selector_of, selects
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.live.queues.kueue.reading import QUEUE_LABEL
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.keeping import only
-from ganger.replay.comparing.manifest_checks import refuse
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.domain.workloads.read_kinds.keeping import only
+from ganger.whatif.manifest_checks import refuse
 
 Json = Mapping[str, Any]
 

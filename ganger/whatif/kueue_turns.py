@@ -10,13 +10,13 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.settle import settle
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.queues.kueue.job_workloads import workload_of
-from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
-from ganger.live.queues.kueue.topology import TopologyRoom
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.trial.queue_placing import ALL_ROLES, QueuePlacing
-from ganger.replay.forking.forks import Fork
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
+from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
+from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
+from ganger.whatif.forking.forks import Fork
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.trial.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.worker.object_views import record_of
 
 

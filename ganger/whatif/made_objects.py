@@ -14,14 +14,14 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import Payload, PodAdded
-from ganger.live.controllers.gangs import in_queue, with_gang
-from ganger.live.foreign.registry import adapter_with_scheduler
-from ganger.live.jobs.reader import PodRole
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.planned_pods import new_pods, own_gang_of
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.trial.as_observed import as_observed
-from ganger.queries.why.trial.queue_placing import QueuePlacing
+from ganger.domain.workloads.controllers.gangs import in_queue, with_gang
+from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import new_pods, own_gang_of
+from ganger.why.checks.runner import findings_of
+from ganger.why.trial.as_observed import as_observed
+from ganger.why.trial.queue_placing import QueuePlacing
 
 
 class MadeObjects(NamedTuple):

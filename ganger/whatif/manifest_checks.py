@@ -20,8 +20,8 @@ from ganger.domain.admission.placeholders import COUNTS, placeholder_faults, val
 from ganger.domain.admission.templates import runtime_faults
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube.kinds import POD
-from ganger.live.jobs.pods_of_jobs import MOST_PODS, qualified_kind
-from ganger.live.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.pods_of_jobs import MOST_PODS, qualified_kind
+from ganger.domain.workloads.jobs.registry import READER_OF
 
 _MOST_NAMED: Final = 3
 _NEWER: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")

@@ -15,24 +15,24 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Pod
-from ganger.live.controllers import kueue
-from ganger.live.creation.added_tolerations import assumptions
-from ganger.live.creation.as_created import as_created
-from ganger.live.jobs.reader import JobPart, PodRole
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.view import JobView
-from ganger.live.queues.kueue.reading import has_queues
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.registry import checks_of
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.trial.as_observed import as_observed
-from ganger.queries.why.trial.read_edits import read_edit
-from ganger.queries.why.trial.trial import Trial
-from ganger.replay.comparing.kueue_turns import case_in
-from ganger.replay.comparing.made_objects import stops_or_doubts, with_pods
-from ganger.replay.comparing.manifest_checks import refuse
-from ganger.replay.comparing.submissions import Submission
-from ganger.replay.forking.forks import Fork
+from ganger.domain.workloads.controllers import kueue
+from ganger.domain.workloads.creation.added_tolerations import assumptions
+from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.jobs.reader import JobPart, PodRole
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.queues.kueue.reading import has_queues
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.kueue_turns import case_in
+from ganger.whatif.made_objects import stops_or_doubts, with_pods
+from ganger.whatif.manifest_checks import refuse
+from ganger.whatif.submissions import Submission
+from ganger.why.case.case import Case
+from ganger.why.checks.registry import checks_of
+from ganger.why.checks.runner import findings_of
+from ganger.why.trial.as_observed import as_observed
+from ganger.why.trial.read_edits import read_edit
+from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER
 

@@ -5,15 +5,15 @@ from functools import partial
 from itertools import count, islice
 from typing import Final, NamedTuple
 
-from ganger.domain.counterfactuals.claims.node_drivers import all_drivers_copied
-from ganger.domain.counterfactuals.more_nodes import become_new_node
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject
 from ganger.domain.kube.kinds import NODE, not_found
 from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
-from ganger.queries.why.trial.editing import make
-from ganger.replay.comparing.drain import belongs_to_node, made_again, pods_on
+from ganger.whatif.drain import belongs_to_node, made_again, pods_on
+from ganger.why.counterfactuals.claims.node_drivers import all_drivers_copied
+from ganger.why.counterfactuals.more_nodes import become_new_node
+from ganger.why.trial.editing import make
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER, Cluster, random_uid
 

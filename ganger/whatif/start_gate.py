@@ -5,9 +5,9 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.state.objects import POD_GROUP
-from ganger.replay.comparing.admissions import WorkloadOutcome
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
-from ganger.replay.comparing.whatif import WhatIf
+from ganger.whatif.admissions import WorkloadOutcome
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.whatif import WhatIf
 
 
 def all_start(jobs: Sequence[SubmittedJob]) -> bool | None:

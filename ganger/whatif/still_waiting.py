@@ -5,16 +5,16 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.queries.why.checks.runner import findings_of
-from ganger.replay.comparing.kueue_turns import case_in
-from ganger.replay.forking.forks import Fork
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.whatif.kueue_turns import case_in
+from ganger.why.checks.runner import findings_of
+from ganger.why.explaining.explain import explain
 
 _MOST_DIAGNOSES: Final = 20
 """A diagnosis reads the whole cluster, so only so many are made for one list, unless all are asked for."""

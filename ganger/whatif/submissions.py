@@ -13,25 +13,30 @@ from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import POD
-from ganger.live.controllers.kueue import DEFAULT_QUEUE, IN_DEFAULT_QUEUE, has_default_queue, queue_of
-from ganger.live.creation.added_tolerations import assumptions
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.own_gang import GROUP_TEMPLATE
-from ganger.live.jobs.pods_of_jobs import facts_in, qualified_kind
-from ganger.live.jobs.reader import PodRole
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.queues.kueue.job_workloads import queue_named_by
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.remedies.judging import doubts_placement
-from ganger.queries.why.trial.queue_placing import QueuePlacing
-from ganger.queries.why.trial.read_edits import declared_for
-from ganger.replay.comparing.kueue_turns import case_beside, case_in
-from ganger.replay.comparing.made_objects import objects_of_job, stops_or_doubts
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
-from ganger.replay.forking.forks import Fork
+from ganger.domain.workloads.controllers.kueue import (
+    DEFAULT_QUEUE,
+    IN_DEFAULT_QUEUE,
+    has_default_queue,
+    queue_of,
+)
+from ganger.domain.workloads.creation.added_tolerations import assumptions
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
+from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, qualified_kind
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.queues.kueue.job_workloads import queue_named_by
+from ganger.history.lookup.jobs import all_jobs
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.kueue_turns import case_beside, case_in
+from ganger.whatif.made_objects import objects_of_job, stops_or_doubts
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.runner import findings_of
+from ganger.why.remedies.judging import doubts_placement
+from ganger.why.trial.queue_placing import QueuePlacing
+from ganger.why.trial.read_edits import declared_for
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import USER
 

@@ -4,8 +4,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
-from ganger.queries.why.answer.explanation import HelpfulChange
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.why.answer.explanation import HelpfulChange
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):

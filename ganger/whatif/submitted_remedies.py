@@ -12,18 +12,18 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.state.state import State
-from ganger.live.jobs.view import JobView
-from ganger.queries.why.answer.shown_remedies import helpful_changes
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import further_step
-from ganger.queries.why.question import advised
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.case.case import Case
+from ganger.why.case.job_size import further_step
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import advised
 
 _CHANGING: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from ganger.domain.kube.taints import NO_EXECUTE, tolerated, written
 from ganger.domain.state.state import State
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.whatif.forking.outcomes import WhatIfPart
 
 
 class TaintEviction(WhatIfPart, frozen=True, kw_only=True):

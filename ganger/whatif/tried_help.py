@@ -7,10 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.counterfactuals.goal import goal_for
-from ganger.domain.counterfactuals.would_help import waiting_entity
+from ganger.domain.describing.figures import LogMoment, title
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.figures import LogMoment, title
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Remedy
 from ganger.domain.findings.phrase import Audience, sees_all
@@ -20,18 +18,20 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
-from ganger.queries.past.timeline import ResourceInTime
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.answer.explanation import HelpfulChange
-from ganger.queries.why.answer.headline import remedies_of
-from ganger.queries.why.answer.shown_remedies import helpful_changes
-from ganger.queries.why.kept_help import FoundHelp, HelpQuestion, KeptAnswers, KeptHelp, change_names
-from ganger.queries.why.trial.trial import Trial
-from ganger.replay.comparing.whatif import as_wanted
+from ganger.history.timeline import ResourceInTime
+from ganger.history.times.moments import Moment
 from ganger.replay.exporting.log_window import end_of_batch
-from ganger.replay.forking.courses import CourseRecorder, JobCourse, StartInFork
-from ganger.replay.forking.forks import advance_together, forks_of, pace_of
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.whatif.forking.courses import CourseRecorder, JobCourse, StartInFork
+from ganger.whatif.forking.forks import advance_together, forks_of, pace_of
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.whatif.whatif import as_wanted
+from ganger.why.answer.explanation import HelpfulChange
+from ganger.why.answer.headline import remedies_of
+from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.would_help import waiting_entity
+from ganger.why.kept_help import FoundHelp, HelpQuestion, KeptAnswers, KeptHelp, change_names
+from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import USER, Cluster
 
 MOST_EVENTS: Final = 55_000

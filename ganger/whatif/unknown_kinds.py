@@ -4,10 +4,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import KINDS
-from ganger.live.jobs.pods_of_jobs import name_in
-from ganger.queries.why.trial.read_edits import declared_for
-from ganger.replay.comparing.applied_gangs import is_gang
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
+from ganger.domain.workloads.jobs.pods_of_jobs import name_in
+from ganger.whatif.applied_gangs import is_gang
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.why.trial.read_edits import declared_for
 
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 

@@ -7,40 +7,40 @@ from typing import Any, Final
 from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
+from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import BadRequest, Expired
-from ganger.domain.explaining.figures import LogMoment
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.jobs.view import JobView
-from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.times import moments
-from ganger.replay.comparing.admissions import Admissions, WorkloadOutcome
-from ganger.replay.comparing.affected_jobs import (
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.history.gaps import not_watched_at
+from ganger.history.times import moments
+from ganger.replay.exporting.log_window import end_of_batch
+from ganger.store.chain import Head
+from ganger.store.errors import StreamNotEmpty
+from ganger.store.log import EventLog
+from ganger.whatif.admissions import Admissions, WorkloadOutcome
+from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,
     job_differences,
     jobs_by_entity,
 )
-from ganger.replay.comparing.drain import Drain, DrainOutcome
-from ganger.replay.comparing.gangs_below_minimum import BelowMinimum, below_minimum
-from ganger.replay.comparing.held_gangs import HeldOutcome, held_outcomes
-from ganger.replay.comparing.kueue_turns import case_beside
-from ganger.replay.comparing.new_objects import admit_new
-from ganger.replay.comparing.node_changes import NO_NODE_CHANGES, NodeChanges
-from ganger.replay.comparing.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
-from ganger.replay.comparing.submissions import Submission, release, submit
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
-from ganger.replay.comparing.taint_evictions import TaintEviction, taint_evictions
-from ganger.replay.exporting.log_window import end_of_batch
-from ganger.replay.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of
-from ganger.replay.forking.outcomes import OutcomeTracker, WhatIfPart
-from ganger.store.chain import Head
-from ganger.store.errors import StreamNotEmpty
-from ganger.store.log import EventLog
+from ganger.whatif.drain import Drain, DrainOutcome
+from ganger.whatif.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of
+from ganger.whatif.forking.outcomes import OutcomeTracker, WhatIfPart
+from ganger.whatif.gangs_below_minimum import BelowMinimum, below_minimum
+from ganger.whatif.held_gangs import HeldOutcome, held_outcomes
+from ganger.whatif.kueue_turns import case_beside
+from ganger.whatif.new_objects import admit_new
+from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
+from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
+from ganger.whatif.submissions import Submission, release, submit
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.taint_evictions import TaintEviction, taint_evictions
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
@@ -259,7 +259,7 @@ def _with_remedies(
         elif searches >= _MOST_SEARCHES or late():
             yield replace(job, would_help_cut_off=True)
         else:
-            from ganger.replay.comparing.submitted_remedies import with_help
+            from ganger.whatif.submitted_remedies import with_help
 
             searches += 1
             case = case_beside(without, case)

@@ -1,1 +1,4 @@
-"""`why`, in layers: a question goes down to a Case, and its answer comes up (docs/architecture.md)."""
+"""`ganger why`: why a job has not started, and what would start it.
+
+Start with `question.py`. A question goes down to a Case, and its answer comes up (docs/architecture.md).
+"""

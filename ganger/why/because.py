@@ -2,8 +2,8 @@
 
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import shown_finding
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.runner import findings_of
+from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
 from ganger.worker.cluster import Cluster
 
 

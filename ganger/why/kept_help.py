@@ -6,18 +6,18 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import sees_all
 from ganger.domain.kube.kinds import Kind
-from ganger.queries.bounded_store import BoundedStore
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.answer.explanation import Explanation, HelpfulChange
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.question import until, why
-from ganger.queries.why.remedies.proving import Remedied
+from ganger.history.times.moments import Moment
+from ganger.why.answer.explanation import Explanation, HelpfulChange
+from ganger.why.bounded_store import BoundedStore
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import until, why
+from ganger.why.remedies.proving import Remedied
 from ganger.worker.cluster import Cluster
 
 MOST_KEPT: Final = 32

@@ -6,10 +6,10 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.reducer import as_observed_only
 from ganger.domain.state.state import State
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.checks.told_cause import with_told_cause
-from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
+from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.told_cause import with_told_cause
+from ganger.why.trial.dry_run_scheduler import SharedCopy
 from ganger.worker.cluster import Cluster
 
 

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.figures import LogMoment, ObjectRef
+from ganger.advising.unread_objects import NO_PODS, has_read_pods
+from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
 from ganger.domain.findings.shown import shown_finding
@@ -15,22 +16,21 @@ from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, plural, so_many
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden, recorded_namespaces
-from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
-from ganger.live.jobs.ownership import namespaces_in
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.objects import is_kind_read
-from ganger.live.reading.other_kinds import job_kinds_in
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.overview_items import UnstartedJob, UnstartedJobs
-from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.times.moments import Moment
-from ganger.queries.waiting.job_demand import demand_of, waits_since
-from ganger.queries.why.answer.outlook import with_outlook
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.outlook import outlook_of
-from ganger.queries.why.checks.started import counts_of, has_started, plainly_runs
-from ganger.queries.why.many_jobs import ManyJobs
+from ganger.domain.workloads.jobs.ownership import namespaces_in
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.other_kinds import job_kinds_in
+from ganger.domain.workloads.read_kinds.objects import is_kind_read
+from ganger.domain.workloads.read_scope import is_forbidden, recorded_namespaces
+from ganger.history.gaps import not_watched_at
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.times.moments import Moment
+from ganger.why.answer.outlook import with_outlook
+from ganger.why.case.case import Case
+from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.started import counts_of, has_started, plainly_runs
+from ganger.why.many_jobs import ManyJobs
+from ganger.why.overview_items import UnstartedJob, UnstartedJobs
+from ganger.why.waiting.job_demand import demand_of, waits_since
 from ganger.worker.cluster import Cluster
 
 

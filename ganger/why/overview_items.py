@@ -3,7 +3,7 @@
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.explaining.figures import LogMoment, ObjectRef
+from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.shown import JobCounts, ShownFinding
 from ganger.domain.kube.wording import guessed_shares, number_of

@@ -6,14 +6,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.advising.unread_objects import was_read
+from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import NotFound
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt, tells_more
-from ganger.domain.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
-from ganger.domain.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
-from ganger.domain.explaining.figures import LogMoment
-from ganger.domain.explaining.question import Binding, Evicted, ref_of
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.kinds import NODE, Kind, not_found
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
@@ -22,12 +17,17 @@ from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, rules_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden, lacks_other_namespaces, own_namespaces
-from ganger.live.advising.unread_objects import was_read
-from ganger.queries.lookup.find import found_in, namespaces_with
-from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_in, newest_of
+from ganger.domain.workloads.read_scope import is_forbidden, lacks_other_namespaces, own_namespaces
+from ganger.history.history import BOUND, NODE_DECIDED, attempt_in, newest_of
+from ganger.history.lookup.find import found_in, namespaces_with
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.detail.attempt_again import RepeatedAttempt, tells_more
+from ganger.why.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
+from ganger.why.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
+from ganger.why.explaining.question import Binding, Evicted, ref_of
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
 

@@ -6,29 +6,29 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TypeAlias
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.phrase import Audience, Listed, Ref, phrase, sees_all
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.queries.lookup.deleted import before_deletion, deletion_of_job
-from ganger.queries.observed_preemptions import preemption_of_pod
-from ganger.queries.past.gaps import naming_gaps, not_watched_at
-from ganger.queries.past.past_cluster import PastCluster
-from ganger.queries.waiting.wait import wait_of
-from ganger.queries.why.answer.concluding import conclusions_of
-from ganger.queries.why.answer.conclusions import Conclusions, Status, explanation_of
-from ganger.queries.why.answer.explanation import AppliedRules, Explanation
-from ganger.queries.why.answer.outlook import with_outlook
-from ganger.queries.why.answer.status import first_of
-from ganger.queries.why.answer.waiting_advice import with_waiting_advice
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.next_steps.adding import with_next_steps
-from ganger.queries.why.remedies.proving import HelpKeeper, Remedied, with_remedies
-from ganger.queries.why.trial.dry_run_scheduler import entity_of
+from ganger.history.gaps import naming_gaps, not_watched_at
+from ganger.history.lookup.deleted import before_deletion, deletion_of_job
+from ganger.history.observed_preemptions import preemption_of_pod
+from ganger.history.wait import wait_of
+from ganger.why.answer.concluding import conclusions_of
+from ganger.why.answer.conclusions import Conclusions, Status, explanation_of
+from ganger.why.answer.explanation import AppliedRules, Explanation
+from ganger.why.answer.outlook import with_outlook
+from ganger.why.answer.status import first_of
+from ganger.why.answer.waiting_advice import with_waiting_advice
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.next_steps.adding import with_next_steps
+from ganger.why.past_cluster import PastCluster
+from ganger.why.remedies.proving import HelpKeeper, Remedied, with_remedies
+from ganger.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

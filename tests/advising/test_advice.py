@@ -6,18 +6,18 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.explaining.waiting.advice import advice_on
+from ganger.advising import adviser, second_scheduler
+from ganger.advising.adviser import INCOMPLETE_AFTER_US, TURN_US, Adviser
+from ganger.domain.describing.advice import advice_on
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised, PodAndNode
+from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
-from ganger.live.advising import adviser, second_scheduler
-from ganger.live.advising.adviser import INCOMPLETE_AFTER_US, TURN_US, Adviser
-from ganger.live.observing.observer import Observation
-from ganger.queries.past.history import history
-from ganger.queries.why.question import why
+from ganger.history.history import history
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
+from ganger.why.question import why
 from support.objects.build import Manifest, group, node, pod
 from support.running.advising import NO_CPU, Advising, bound, refused
 

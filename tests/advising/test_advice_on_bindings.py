@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.explaining.waiting.advice import advice_on_binding
+from ganger.domain.describing.advice import advice_on_binding
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.plugins.registry import USAGE_FILTERS
 from ganger.domain.scheduling.pod_rules import shaped

@@ -6,9 +6,9 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.log.events import VerdictObserved
-from ganger.live.advising.same_cause import causes_in
-from ganger.queries.why.question import why
 from ganger.store.engine import Store
+from ganger.why.case.same_cause import causes_in
+from ganger.why.question import why
 from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
 from support.running.advising import Advising, refused

@@ -1,6 +1,6 @@
 """The list of ganger's decisions."""
 
-from ganger.live.advising.logged_advice import newest_decisions
+from ganger.advising.logged_advice import newest_decisions
 from ganger.store.log import ATTEMPT, EventLog
 from support.running.binding_world import BindingWorld
 

@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 import pytest
 
+from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
-from ganger.live.observing.observer import Observation
-from ganger.live.recording.advising import PAUSE_AFTER_ERROR_US, RecorderAdvice
-from ganger.live.recording.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
-from ganger.live.recording.gaps import Gaps
+from ganger.record.advising import PAUSE_AFTER_ERROR_US, RecorderAdvice
+from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
+from ganger.record.gaps import Gaps
 from ganger.store.engine import Store
 from support.objects.build import node, pod
 from support.running.advising import Advising, refused

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from ganger.domain.state.objects import Pod
-from ganger.replay.simulating.scenarios import read_scenario, run_scenario
+from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store
 from support.commands.cli_world import Ganger
 from support.objects.build import group

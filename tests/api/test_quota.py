@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.findings.phrase import Ref
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.story.excerpt import Excerpt
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
+from ganger.why.story.excerpt import Excerpt
 from support.pages.html_pages import Page
 from support.running.api_world import BOOK
 from support.running.observed import added

@@ -5,9 +5,9 @@ import pytest
 
 from ganger.cli.text.timeline import render_timeline
 from ganger.domain.kube.times import SECOND
-from ganger.queries.past import gpus_in_time
-from ganger.queries.past.gpus_in_time import with_gpus
-from ganger.queries.past.timeline import timeline
+from ganger.history.timeline import timeline
+from ganger.report import gpus_in_time
+from ganger.report.gpus_in_time import with_gpus
 from support.objects.build import node, pod
 from support.objects.mixed_gpus import job_with, supply
 from support.running.api_world import BOOK, NODES, PODS, Api

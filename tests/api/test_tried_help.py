@@ -8,11 +8,11 @@ import pytest
 from ganger.api.pages.links import path_of
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.why.kept_help import MOST_KEPT, KeptAnswers
-from ganger.queries.why.remedies import job_search
-from ganger.replay.comparing import tried_help
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
+from ganger.whatif import tried_help
+from ganger.why.kept_help import MOST_KEPT, KeptAnswers
+from ganger.why.remedies import job_search
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page

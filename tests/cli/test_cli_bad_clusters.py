@@ -146,7 +146,7 @@ def test_a_server_that_is_not_there(ganger: Ganger, folder: Path) -> None:
 
 
 def test_a_server_that_does_not_answer(ganger: Ganger, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.live.http_client.transport.CONNECT_TIMEOUT_S", 0.2)
+    monkeypatch.setattr("ganger.sources.http_client.transport.CONNECT_TIMEOUT_S", 0.2)
     with socket.create_server(("127.0.0.1", 0), backlog=0) as deaf:
         waiting = [socket.socket() for _ in range(4)]  # fill the queue of connections that nothing accepts
         for each in waiting:

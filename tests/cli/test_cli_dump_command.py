@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import KINDS
-from ganger.live.reading.needed_kinds import BUILT_IN
+from ganger.domain.workloads.needed_kinds import BUILT_IN
 from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 from support.commands.cli_world import Ganger
 from support.commands.serving import serving

@@ -8,7 +8,7 @@ import yaml
 from rich.text import Text
 
 from ganger.domain.kube.times import rfc3339
-from ganger.queries.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import visible
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import START, group, node, pod
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from ganger.advising.unjudged_reasons import known_reasons
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
-from ganger.live.advising.missing_rights import refused_to_kubectl, sentences_about, summed_up
-from ganger.live.advising.unjudged_reasons import known_reasons
+from ganger.domain.workloads.read_scope import refused_to_kubectl, sentences_about, summed_up
 from support.objects.job_objects import NODE as NODE_OBJECT
 from support.objects.job_objects import TEMPLATE
 from support.paths import REPO

@@ -78,7 +78,7 @@ def test_a_pipe_that_has_a_name_is_read_once(tmp_path: Path, large_log: bytes) -
 def test_a_pipe_is_not_copied_beyond_the_limit(
     ganger: Ganger, monkeypatch: pytest.MonkeyPatch, words: str
 ) -> None:
-    monkeypatch.setattr("ganger.live.saved.limits.MOST_OF_DUMP", PIPE)
+    monkeypatch.setattr("ganger.sources.saved.limits.MOST_OF_DUMP", PIPE)
     said = ganger.error(*words.split(), stdin="x" * 8 * PIPE)
     assert said.startswith("error: standard input is larger than 0 GiB, the limit for a pipe: ")
     assert sys.stdin.buffer.tell() <= 2 * PIPE

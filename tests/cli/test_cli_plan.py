@@ -10,8 +10,10 @@ from contextlib import ExitStack, closing
 from xml.etree import ElementTree
 
 import pytest
+from tests.replay.planning.test_as_it_happened import two_jobs
+from tests.replay.planning.test_runs import Story
 
-from ganger.replay.planning import plan as planning
+from ganger.plan import plan as planning
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node, pod
 from real_cluster.cluster import shared_cluster
@@ -21,8 +23,6 @@ from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_p
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
 from support.objects.gpu_cluster import nodes
-from tests.replay.planning.test_as_it_happened import two_jobs
-from tests.replay.planning.test_runs import Story
 
 pytestmark = pytest.mark.processes
 
@@ -144,7 +144,7 @@ def free_port():
 
 
 def test_a_dask_address_that_does_not_answer(ganger, trace, monkeypatch):
-    monkeypatch.setattr("ganger.replay.planning.executors._CONNECT_S", 0.2)
+    monkeypatch.setattr("ganger.plan.executors._CONNECT_S", 0.2)
     address = f"127.0.0.1:{free_port()}"
     assert f"the Dask scheduler at {address} does not answer" in ganger.error(
         "plan", trace, "--dask", address
@@ -173,7 +173,7 @@ def test_dask_gives_the_same_answer_although_a_worker_is_killed(ganger, folder, 
         client.wait_for_workers(2, timeout=TIMEOUT_S)
         pids = client.run(os.getpid)
         with monkeypatch.context() as patch:
-            patch.setattr("ganger.replay.planning.executors.SCHEDULER", "ganger 9")
+            patch.setattr("ganger.plan.executors.SCHEDULER", "ganger 9")
             assert "but this is ganger 9" in ganger.error(*words, "--dask", address)
         planner = stack.enter_context(Forked([GANGER, *words, "--dask", address], stdout=subprocess.PIPE))
         doomed = min(pids)
@@ -233,7 +233,7 @@ def test_a_victim_that_never_runs_again_misses_the_goal(ganger, folder):
 
 
 def test_a_load_that_is_too_large_for_the_memory_is_refused(ganger, folder, monkeypatch):
-    monkeypatch.setattr("ganger.replay.planning.memory._POD_BYTES", 2**50)
+    monkeypatch.setattr("ganger.plan.memory._POD_BYTES", 2**50)
     (folder / "jobs.csv").write_text("job,submit_s,duration_s,gpu\na,0,9,1\n")
     error = ganger.error("plan", "jobs.csv", "--node", "gpu=8", "--nodes", "1", "--workers", "1")
     assert "a run with 1 nodes and 1 Pods at once needs at least" in error

@@ -248,20 +248,20 @@ UNREAD = {
     "alembic",
     "jsonpatch",
     "ganger.domain.devices.cel.compiler",
-    "ganger.live.foreign",
+    "ganger.domain.workloads.foreign",
     "sqlalchemy.dialects.postgresql",
 }
 """What no command needs that reads an SQLite file of today."""
 DECIDING = {
     "ganger.domain.admission.admit",
-    "ganger.domain.explaining.explain",
+    "ganger.why.explaining.explain",
     "ganger.domain.scheduling.cycle",
     "ganger.domain.scheduling.preemption",
 }
 PLUGINS = {"ganger.domain.nodes.plugins.registry", "ganger.domain.devices.cel"}
-EXPLAINING = {"ganger.domain.explaining.figures"}
+EXPLAINING = {"ganger.domain.describing.figures"}
 SQL = {"sqlalchemy", "sqlite3"}
-OTHER_FORMATS = {"yaml", "ganger.live.reading.audit_logs"}
+OTHER_FORMATS = {"yaml", "ganger.sources.reading.audit_logs"}
 CLUSTERS = ROOT / "examples" / "clusters"
 
 

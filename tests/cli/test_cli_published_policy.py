@@ -8,7 +8,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.live.read_kinds.published_policy import LEASES, POLICY, policy_annotation
+from ganger.domain.workloads.read_kinds.published_policy import LEASES, POLICY, policy_annotation
 from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 from support.objects.build import node, pod
 from support.running.observed import refused

@@ -8,8 +8,8 @@ import pytest
 import yaml
 
 from ganger.cli.text.report import render_report, report_csv
-from ganger.queries.report.report import report_of
-from ganger.queries.report.rows import JobRow, Projection
+from ganger.report.report import report_of
+from ganger.report.rows import JobRow, Projection
 from ganger.store.engine import schema_versions
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
 from support.commands.serving import serving

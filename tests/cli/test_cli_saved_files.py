@@ -288,7 +288,7 @@ def test_a_refusal_names_the_cause(ganger, folder, content, told):
     ids=lambda value: value if isinstance(value, str) else "",
 )
 def test_each_limit(ganger, folder, monkeypatch, limit, content, told):
-    monkeypatch.setattr(f"ganger.live.saved.{limit}", 2)
+    monkeypatch.setattr(f"ganger.sources.saved.{limit}", 2)
     (folder / "f").write_bytes(content)
     assert told in ganger.error("why", "train", "-f", "f")
     assert told in ganger.error("apply", "-f", "f")

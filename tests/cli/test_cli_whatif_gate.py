@@ -9,7 +9,7 @@ import yaml
 
 import ganger as library
 from ganger.cli.source.client import Client
-from ganger.replay.comparing.unknown_kinds import is_unknown_job
+from ganger.whatif.unknown_kinds import is_unknown_job
 from support.objects.build import node, pod
 from support.running.threaded_server import serving
 

@@ -8,7 +8,7 @@ import click
 import pytest
 
 from ganger.cli.moments import MomentText
-from ganger.queries.times.written_times import local_time
+from ganger.history.times.written_times import local_time
 from support.commands.cli_world import Ganger, MemoryCluster
 
 NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)

@@ -4,10 +4,10 @@ from collections.abc import Callable
 
 import pytest
 
-from ganger.domain.explaining.difference import StateDifference
+from ganger.domain.describing.difference import StateDifference
 from ganger.domain.kube.times import SECOND
-from ganger.queries.past.diff import compare
-from ganger.queries.times.moments import Moment
+from ganger.history.diff import compare
+from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from support.objects.build import START, composite, group, node, pod
 from support.running.live_cluster import Live

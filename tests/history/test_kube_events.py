@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.explaining.kube_events import HOUR, KubeEvent
+from ganger.domain.describing.kube_events import HOUR, KubeEvent
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log import events as ev
-from ganger.queries.past.kube_events import as_core, as_events_k8s_io, events_about, recent_events
+from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, recent_events
 from ganger.store.engine import Store
 from support.objects.build import START, Manifest, group, node, pod
 from support.objects.strategies import priority_class

@@ -8,8 +8,8 @@ from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.state.totals import MOST_NOT_OFFERED, Totals, totals_of
-from ganger.queries.past.timeline import Timeline, TimelineMoment, timeline
-from ganger.queries.times.moments import Moment
+from ganger.history.timeline import Timeline, TimelineMoment, timeline
+from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from ganger.worker.past_totals import LEAST_EVENTS, ROUND
 from support.objects.build import START, Manifest, group, node, pod

@@ -7,13 +7,13 @@ import pytest
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.explaining.waiting import queue_contention
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodAdded, PodBound
-from ganger.queries.waiting import wait
-from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.history import wait
 from ganger.store.engine import Store
+from ganger.why.answer.explanation import Explanation
+from ganger.why.explaining.waiting import queue_contention
+from ganger.why.waiting.queue import queue_of
 from support.objects.build import START, Manifest, group, node, pod
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds

@@ -3,18 +3,18 @@
 import pytest
 from msgspec import Raw
 from msgspec.structs import replace
+from tests.replay.planning.test_runs import Story, run, run_times
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes, PodUpdated
-from ganger.replay.planning.load import without_misfits
-from ganger.replay.planning.node_pool import nodes_at_most, pool_like, what_nodes_counts
-from ganger.replay.planning.withdrawals import Withdrawn
+from ganger.plan.load import without_misfits
+from ganger.plan.node_pool import nodes_at_most, pool_like, what_nodes_counts
+from ganger.plan.withdrawals import Withdrawn
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import START
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.objects.job_objects import batch_job, owned
-from tests.replay.planning.test_runs import Story, run, run_times
 
 LEAVING = {"taints": [{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}]}
 

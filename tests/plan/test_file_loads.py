@@ -6,12 +6,12 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.replay.planning.file_load import load_of_file
-from ganger.replay.planning.load import Workload
-from ganger.replay.planning.node_pool import pool_like, what_nodes_counts, with_nodes_like
-from ganger.replay.planning.run import run_load
-from ganger.replay.simulating.simulate import simulate
-from ganger.replay.simulating.traces import GPU, read_trace
+from ganger.plan.file_load import load_of_file
+from ganger.plan.load import Workload
+from ganger.plan.node_pool import pool_like, what_nodes_counts, with_nodes_like
+from ganger.plan.run import run_load
+from ganger.simulate.simulate import simulate
+from ganger.simulate.traces import GPU, read_trace
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

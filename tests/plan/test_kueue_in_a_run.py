@@ -10,13 +10,13 @@ from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.quota.objects import KueuePodSet
-from ganger.replay.planning.load import Delays, Node, QueueChange, Workload, load_of_trace
-from ganger.replay.planning.queues.jobs import QueuedJobs
-from ganger.replay.planning.queues.kueue import SimulatedKueue
-from ganger.replay.planning.queues.limits import never_admitted, not_modelled
-from ganger.replay.planning.run import run_load
-from ganger.replay.planning.waits import wait_seconds
-from ganger.replay.simulating.traces import GPU, Job, Trace
+from ganger.plan.load import Delays, Node, QueueChange, Workload, load_of_trace
+from ganger.plan.queues.jobs import QueuedJobs
+from ganger.plan.queues.kueue import SimulatedKueue
+from ganger.plan.queues.limits import never_admitted, not_modelled
+from ganger.plan.run import run_load
+from ganger.plan.waits import wait_seconds
+from ganger.simulate.traces import GPU, Job, Trace
 from ganger.testing.manifests import node
 from ganger.worker.clocks import START
 from support.suite.rounds import rounds

@@ -7,19 +7,19 @@ from itertools import takewhile
 import pytest
 from msgspec import Raw
 from msgspec.structs import replace
+from tests.queries.report.test_job_tracker import DAY, day
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
-from ganger.replay.planning.load import CannotPlan
-from ganger.replay.planning.recorded_load import LoadReading, load_of_store
-from ganger.replay.planning.run import run_load
-from ganger.replay.planning.saved_load import load_of_saved
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
+from ganger.plan.load import CannotPlan
+from ganger.plan.recorded_load import LoadReading, load_of_store
+from ganger.plan.run import run_load
+from ganger.plan.saved_load import load_of_saved
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 from support.running.observed import FOREIGN, observed, read_changes
-from tests.queries.report.test_job_tracker import DAY, day
 
 
 def run(load, nodes=None):

@@ -11,9 +11,9 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.replay.planning import equal_entities
-from ganger.replay.planning.repeated_refusals import SkippingWorker
-from ganger.replay.planning.unlogged import UnloggedCluster
+from ganger.plan import equal_entities
+from ganger.plan.repeated_refusals import SkippingWorker
+from ganger.plan.unlogged import UnloggedCluster
 from ganger.testing.actions import Apply, perform
 from ganger.testing.manifests import leaf, node, pod, priority_class, within
 from ganger.worker.clocks import START, VirtualClock

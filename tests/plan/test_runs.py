@@ -8,17 +8,17 @@ from ganger.cli.policies import config_of_policy
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
-from ganger.queries.report.projection import projection_of
-from ganger.queries.times.moments import Moment
-from ganger.replay.planning.goal import Goal, enough, next_to_try
-from ganger.replay.planning.load import CannotPlan, load_of_trace, without_misfits
-from ganger.replay.planning.node_pool import nodes_of, pool_like
-from ganger.replay.planning.plan import Planner
-from ganger.replay.planning.recorded_load import load_of_store
-from ganger.replay.planning.run import run_load
-from ganger.replay.planning.waits import wait_seconds
-from ganger.replay.simulating.simulate import simulate
-from ganger.replay.simulating.traces import read_trace
+from ganger.history.times.moments import Moment
+from ganger.plan.goal import Goal, enough, next_to_try
+from ganger.plan.load import CannotPlan, load_of_trace, without_misfits
+from ganger.plan.node_pool import nodes_of, pool_like
+from ganger.plan.plan import Planner
+from ganger.plan.recorded_load import load_of_store
+from ganger.plan.run import run_load
+from ganger.plan.waits import wait_seconds
+from ganger.report.projection import projection_of
+from ganger.simulate.simulate import simulate
+from ganger.simulate.traces import read_trace
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster

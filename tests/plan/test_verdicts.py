@@ -2,19 +2,19 @@
 
 import pytest
 from msgspec.structs import replace
+from tests.replay.planning.test_runs import Story
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
-from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.job_sets import job_sets
-from ganger.replay.planning.load import QueueChange, Workload
-from ganger.replay.planning.model_error import replayed, why_far
-from ganger.replay.planning.node_pool import pool_like
-from ganger.replay.simulating.trace_jobs import GPU_MODEL
+from ganger.plan.goal import Goal
+from ganger.plan.job_sets import job_sets
+from ganger.plan.load import QueueChange, Workload
+from ganger.plan.model_error import replayed, why_far
+from ganger.plan.node_pool import pool_like
+from ganger.simulate.trace_jobs import GPU_MODEL
 from ganger.testing.manifests import node, pod
 from support.objects.gpu_cluster import job, nodes
 from support.questions.goals import TraceJob, answer, load_of
-from tests.replay.planning.test_runs import Story
 
 MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gpus=0)]
 

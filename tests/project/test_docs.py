@@ -34,7 +34,7 @@ from ganger.domain.log.events import (
     Wait,
 )
 from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
-from ganger.live.recording.resources import RESOURCES
+from ganger.record.resources import RESOURCES
 from ganger.store.databases.postgres import CONNECTING, POOLED, POOLED_SINGLE, SESSION
 from soak.__main__ import SCENARIOS
 from support.paths import REPO

@@ -27,9 +27,8 @@ PAGES = sorted(
 )
 """The pages for users and newcomers. Decisions are not among them: they stay as they were written."""
 
-CODE_FOLDERS = tuple(
-    "api benchmarks cli deploy domain live migrations queries replay store testing tests worker".split()
-)
+CODE_FOLDERS = tuple("api benchmarks deploy domain examples ganger migrations store tests".split())
+PURE_FOLDERS = ("domain", "ganger/why/explaining", "ganger/why/counterfactuals")
 
 IMPURE_MODULES = frozenset(
     "asyncio concurrent contextvars ctypes getpass glob http io locale logging multiprocessing os "
@@ -78,7 +77,9 @@ def _impurities(source: str) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    "path", sorted((REPO / "domain").rglob("*.py")), ids=lambda path: path.relative_to(REPO).as_posix()
+    "path",
+    sorted(path for each in PURE_FOLDERS for path in (REPO / each).rglob("*.py")),
+    ids=lambda path: path.relative_to(REPO).as_posix(),
 )
 def test_domain_reads_no_clock_no_chance_no_machine(path: Path) -> None:
     assert _impurities(path.read_text()) == []

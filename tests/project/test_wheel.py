@@ -15,8 +15,9 @@ import pytest
 from support.commands.walkthrough import python_blocks
 from support.paths import REPO
 
-FOLDERS = sorted(path.name for path in (REPO / "ganger").iterdir() if re.fullmatch("[a-z]+", path.name))
+FOLDERS = ["api", "domain", "migrations", "store"]
 """What `ganger/` has a link to."""
+INSIDE = sorted(path.parent.name for path in REPO.glob("ganger/*/__init__.py"))
 EXAMPLES = python_blocks(REPO / "docs" / "testing.md")
 OFFLINE = ["--quiet", "--no-deps", "--no-build-isolation", "--no-index"]
 GIT = {
@@ -83,7 +84,11 @@ def test_ganger_has_a_link_to(folder: str) -> None:
     assert (REPO / "ganger" / folder).readlink() == Path("..", folder)
 
 
-@pytest.mark.parametrize("folder", [*FOLDERS, "ganger_testing"])
+def test_the_other_folders_of_ganger_are_real() -> None:
+    assert sorted(path.name for path in (REPO / "ganger").iterdir() if path.is_symlink()) == FOLDERS
+
+
+@pytest.mark.parametrize("folder", [*FOLDERS, "ganger", "ganger_testing"])
 def test_wheel_has_every_file_of(folder: str, names: set[str]) -> None:
     package = "ganger/" if folder in FOLDERS else ""
     ours = {
@@ -99,7 +104,7 @@ def test_wheel_has_only_our_packages_with_their_types(names: set[str]) -> None:
     top = {name.split("/")[0] for name in names}
     assert {name for name in top if not name.endswith(".dist-info")} == {"ganger", "ganger_testing"}
     inside = {name.split("/")[1] for name in names if name.startswith("ganger/")}
-    assert inside == {"__init__.py", "py.typed", *FOLDERS}
+    assert inside == {"__init__.py", "py.typed", *INSIDE}
 
 
 def test_wheel_has_a_subpackage_that_was_added_later(names: set[str]) -> None:

@@ -7,12 +7,12 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 from msgspec import UNSET
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Outlook
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.overview import unstarted_jobs
-from ganger.queries.why.answer.headline import headline_of
-from ganger.queries.why.question import why_job
+from ganger.why.answer.headline import headline_of
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.overview import unstarted_jobs
+from ganger.why.question import why_job
 from support.comparing.busy_sums import BusySums
 from support.objects.busy_clusters import POOL, POOLS, BusyCluster, busy_clusters
 from support.objects.small_clusters import RACK

@@ -16,7 +16,6 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.queries.why.question import why
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
@@ -24,6 +23,7 @@ from ganger.testing.actions import Apply, ConfigureScheduler, perform
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import configuration
 from ganger.testing.memory_cluster import MemoryCluster, missed_retries
+from ganger.why.question import why
 from ganger.worker.cluster import Cluster
 from support.objects.claiming import random_changes
 from support.suite.rounds import rounds

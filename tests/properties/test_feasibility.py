@@ -10,7 +10,6 @@ from typing import Any
 from hypothesis import event, given
 from hypothesis import strategies as st
 
-from ganger.domain.explaining.proofs.feasibility import INFEASIBLE, feasibility
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
@@ -18,6 +17,7 @@ from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
+from ganger.why.explaining.proofs.feasibility import INFEASIBLE, feasibility
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
 from support.objects.trees import leaf, within
 

@@ -12,14 +12,14 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.queries.times.moments import moment_of
-from ganger.replay.comparing.whatif import whatif
+from ganger.history.times.moments import moment_of
 from ganger.replay.exporting.log_window import end_of_batch
-from ganger.replay.forking.forks import advance_together, forks_of
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing.actions import Action, Wait, perform
 from ganger.testing.strategies import CLASSES, actions, node_manifests, waits
+from ganger.whatif.forking.forks import advance_together, forks_of
+from ganger.whatif.whatif import whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.object_views import as_stored, record_of
 from support.objects.build import Manifest

@@ -3,7 +3,7 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.replay.planning.goal import FIGURES, Goal
+from ganger.plan.goal import FIGURES, Goal
 from support.questions.goals import TraceJob, answer, load_of, run_with
 from support.suite.rounds import rounds
 

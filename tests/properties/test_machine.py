@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
 from ganger.domain.log import events as ev
-from ganger.queries.past.kube_events import TTL_US, events_about, recent_events
+from ganger.history.kube_events import TTL_US, events_about, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from support.comparing.beside import Beside, WatchedBook

@@ -17,12 +17,12 @@ from failing_cluster.objects import HOUR, MINUTE, Objects
 from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.waiting.job_demand import demand_of
-from ganger.queries.why.case.equal_jobs import first_equal
-from ganger.queries.why.many_jobs import ManyJobs
+from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from ganger.why.case.equal_jobs import first_equal
+from ganger.why.many_jobs import ManyJobs
+from ganger.why.waiting.job_demand import demand_of
 from support.objects.busy_clusters import BusyCluster
 from support.objects.saved import saved_clusters
 from support.objects.sweeps import as_sweep

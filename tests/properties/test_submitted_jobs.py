@@ -5,8 +5,8 @@ from tempfile import TemporaryDirectory
 
 from hypothesis import given, settings
 
-from ganger.replay.comparing.applying import apply_any
-from ganger.replay.comparing.whatif import whatif
+from ganger.whatif.applying import apply_any
+from ganger.whatif.whatif import whatif
 from support.objects.busy_clusters import busy_clusters
 from support.questions.asking import answer
 from support.running.observed import added, observed

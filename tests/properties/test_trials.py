@@ -7,17 +7,17 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.counterfactuals.goal import goal_for
-from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import device_view
 from ganger.domain.findings.edits import DeleteObject, PutObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.queries.why.trial.deadlines import interrupted_by
-from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
+from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.why.trial.deadlines import interrupted_by
+from ganger.why.trial.trial import Trial
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class
 from support.running.live_cluster import Live

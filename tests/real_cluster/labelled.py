@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from copy import deepcopy
 from typing import Any
 
-from ganger.replay.simulating.scenarios import Scenario
+from ganger.simulate.scenarios import Scenario
 from ganger.testing.manifests import Manifest
 from ganger.worker.cluster import Cluster
 from real_cluster.at_rest import unrest

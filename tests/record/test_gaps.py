@@ -4,8 +4,8 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GapCause, NotWatched
-from ganger.live.recording.arrivals import Scope, WatchBroke
-from ganger.live.recording.gaps import Gaps
+from ganger.record.arrivals import Scope, WatchBroke
+from ganger.record.gaps import Gaps
 
 PODS = Scope("pods", "Pod")
 

@@ -9,19 +9,19 @@ from pathlib import Path
 
 import pytest
 
+from ganger.advising.logged_advice import ADVISED
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
-from ganger.live.advising.logged_advice import ADVISED
-from ganger.live.recording.logged_gaps import gaps_by_kind
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import whatif
+from ganger.history.times.moments import Moment
+from ganger.record.logged_gaps import gaps_by_kind
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
 from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import EventLog
 from ganger.store.verify import verify
+from ganger.whatif.whatif import whatif
+from ganger.why.question import why
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.commands.record_process import RecordProcess
 from support.objects.build import node, pod

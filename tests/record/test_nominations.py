@@ -5,9 +5,9 @@ from itertools import product
 import pytest
 
 from ganger.domain.kube.kinds import POD
-from ganger.queries.why.question import why
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
+from ganger.why.question import why
 from support.objects.build import Manifest, node, pod
 from support.running.advising import Advising, bound, refused
 

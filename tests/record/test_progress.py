@@ -1,9 +1,9 @@
 """The line that a recorder prints."""
 
 from ganger.domain.kube.kinds import POD
-from ganger.live.api_server.lists import Collection
-from ganger.live.recording.arrivals import ListBegan, ListEnded, Scope, WatchBroke
-from ganger.live.recording.progress import Figures
+from ganger.record.arrivals import ListBegan, ListEnded, Scope, WatchBroke
+from ganger.record.progress import Figures
+from ganger.sources.api_server.lists import Collection
 
 PODS = Scope.of(Collection(POD))
 

@@ -15,14 +15,14 @@ from ganger.domain.errors import Forbidden
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Keep, PodAdded
 from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.observing import journal
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state import reducer
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.live.observing import journal
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.observed_manifests import key_in
-from ganger.live.observing.observer import Observation, Observer
-from ganger.live.recording.writer import RecordWriter
+from ganger.domain.workloads.kept.observed_manifests import key_in
+from ganger.record.writer import RecordWriter
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull

@@ -22,24 +22,24 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
 from ganger.domain.state.snapshots.codec import decode_state
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.opening import find_access, open_cluster
-from ganger.live.read_kinds.objects import is_kind_read, object_of
-from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
-from ganger.live.reading.following import follow
-from ganger.live.recording.arrivals import Scope
-from ganger.live.recording.recorder import OtherNamespaces, Recorder
-from ganger.live.recording.resources import RESOURCES
-from ganger.live.recording.starting_over import LastingRecorder
-from ganger.live.recording.writer import RecordWriter
-from ganger.queries.past.gaps import gaps_between
-from ganger.queries.past.history import history
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import whatif
+from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.history.gaps import gaps_between
+from ganger.history.history import history
+from ganger.record.arrivals import Scope
+from ganger.record.recorder import OtherNamespaces, Recorder
+from ganger.record.resources import RESOURCES
+from ganger.record.starting_over import LastingRecorder
+from ganger.record.writer import RecordWriter
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
+from ganger.sources.api_server.opening import find_access, open_cluster
+from ganger.sources.reading.following import follow
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
 from ganger.store.snapshots import Snapshots
+from ganger.whatif.whatif import whatif
+from ganger.why.question import why
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.changing_api_server import ChangingApiServer
@@ -136,7 +136,7 @@ def test_a_recorder_with_other_rules_lists_again_once(
 ) -> None:
     lists = []
     for revision in (1, 2, 2):
-        monkeypatch.setattr("ganger.live.recording.writer.OBSERVER_REVISION", revision)
+        monkeypatch.setattr("ganger.record.writer.OBSERVER_REVISION", revision)
         with recording.running() as recorder:
             lists.append({kind.lists for kind in recorder.progress.figures().kinds.values()})
 
@@ -307,8 +307,8 @@ def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tup
 
 def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ganger.worker.cluster.SNAPSHOT_EVERY", 1)
-    monkeypatch.setattr("ganger.live.recording.reflector.PAGE", 1)
-    monkeypatch.setattr("ganger.live.recording.sorter.MOST_BYTES", 1)
+    monkeypatch.setattr("ganger.record.reflector.PAGE", 1)
+    monkeypatch.setattr("ganger.record.sorter.MOST_BYTES", 1)
     saved: set[int] = set()
     monkeypatch.setattr(Snapshots, "save", lambda *given: saved.add(len(decode_state(given[-1]).pods)))
     recording.server.kinds = [NAMESPACE, POD]

@@ -9,11 +9,11 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.lists import PAGE, Collection
-from ganger.live.api_server.opening import find_access
-from ganger.live.recording.arrivals import Arrival, Changed, ListEnded, ListPart, WatchBegan, WatchBroke
-from ganger.live.recording.reflector import LONGEST_PAUSE_S, SILENCE_US, ClusterReplaced, Reflector
+from ganger.record.arrivals import Arrival, Changed, ListEnded, ListPart, WatchBegan, WatchBroke
+from ganger.record.reflector import LONGEST_PAUSE_S, SILENCE_US, ClusterReplaced, Reflector
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.lists import PAGE, Collection
+from ganger.sources.api_server.opening import find_access
 from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,

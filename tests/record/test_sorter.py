@@ -7,11 +7,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.live.api_server.watched_pods import pod_in
-from ganger.live.observing.observer import Observation
-from ganger.live.recording.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
-from ganger.live.recording.dependencies import JOBS
-from ganger.live.recording.sorter import HOLD_S, MOST_BYTES, SHORT_HOLD_S, TICK_S, Sorter
+from ganger.domain.observing.observer import Observation
+from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
+from ganger.record.dependencies import JOBS
+from ganger.record.sorter import HOLD_S, MOST_BYTES, SHORT_HOLD_S, TICK_S, Sorter
+from ganger.sources.api_server.watched_pods import pod_in
 from ganger.testing.manifests import pod
 from real_cluster.cluster import gang_labels
 

@@ -10,13 +10,13 @@ import pytest
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import Unreachable
-from ganger.live.api_server.opening import find_access
-from ganger.live.recording.handover import SchedulerRole
-from ganger.live.recording.logged_gaps import gaps_by_kind
-from ganger.live.recording.recorder import Recorder
-from ganger.live.scheduling.scheduler import Replica
+from ganger.record.handover import SchedulerRole
+from ganger.record.logged_gaps import gaps_by_kind
+from ganger.record.recorder import Recorder
+from ganger.schedule.scheduler import Replica
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import Unreachable
+from ganger.sources.api_server.opening import find_access
 from ganger.store.engine import open_store
 from ganger.store.leases import standing_of
 from ganger.testing.manifests import node, pod
@@ -108,7 +108,7 @@ def test_a_sleep_is_a_gap_once_the_api_server_confirms_it(server, sqlite_path, t
     monkeypatch.setattr(
         BaseHTTPRequestHandler, "date_time_string", lambda _: formatdate(time.time() + machine.off / SECOND)
     )
-    monkeypatch.setattr("ganger.live.recording.clock_check.AGAIN_US", 0)
+    monkeypatch.setattr("ganger.record.clock_check.AGAIN_US", 0)
 
     def away(*_, **__):
         raise Unreachable("the network is not up yet")

@@ -4,7 +4,7 @@ from heapq import heappop, heappush
 from pathlib import Path
 from random import Random
 
-from ganger.replay.simulating.traces import GPU, Trace, read_trace
+from ganger.simulate.traces import GPU, Trace, read_trace
 
 HOLD_AFTER_S = 12 * 3600
 

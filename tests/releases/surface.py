@@ -85,7 +85,7 @@ def recorder_metrics() -> Iterator[str]:
     """The same for a recorder which has not seen anything yet."""
     from prometheus_client import CollectorRegistry, generate_latest
 
-    progress = resolve_name("ganger.live.recording.progress:RecorderProgress")()
+    progress = resolve_name("ganger.record.progress:RecorderProgress")()
     registry = CollectorRegistry()
     registry.register(resolve_name("ganger.api.monitoring.recorder_metrics:RecorderMetrics")("c", progress))
     return metrics(generate_latest(registry).decode())
@@ -93,7 +93,8 @@ def recorder_metrics() -> Iterator[str]:
 
 def remedy_sources(checkout: Path) -> list[str]:
     """Return the texts of the modules in `checkout` that can make remedies."""
-    paths = (path for each in ("domain", "live", "queries") for path in checkout.glob(f"{each}/**/*.py"))
+    folders = ("domain", "ganger/why", "live", "queries")  # the last two are those of earlier releases
+    paths = (path for each in folders for path in checkout.glob(f"{each}/**/*.py"))
     return [path.read_text() for path in paths if not path.is_relative_to(checkout / "domain/admission")]
 
 

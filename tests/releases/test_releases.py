@@ -15,10 +15,10 @@ import pytest
 
 from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.observer import Observer
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.tracker import FORMAT
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.observer import Observer
+from ganger.report.projection import projection_of
+from ganger.report.tracker import FORMAT
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
 from ganger.store.health import check_readable

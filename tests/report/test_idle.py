@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.gpus.needs import Need
 from ganger.domain.kube.taints import Taint, Toleration
-from ganger.queries.report.idle import idle_time
-from ganger.queries.report.rows import Capacity, Health, JobRow, Period
+from ganger.report.idle import idle_time
+from ganger.report.rows import Capacity, Health, JobRow, Period
 
 END = 6
 NODES = "abc"

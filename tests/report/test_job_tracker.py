@@ -19,9 +19,9 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical, decode_line
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.report.rows import capacity_periods
-from ganger.queries.report.tracker import JobTracker
+from ganger.history.lookup.jobs import all_jobs
+from ganger.report.rows import capacity_periods
+from ganger.report.tracker import JobTracker
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

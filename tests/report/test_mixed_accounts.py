@@ -8,9 +8,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of
-from ganger.queries.report.summary import summary_of
+from ganger.report.projection import projection_of
+from ganger.report.report import report_of
+from ganger.report.summary import summary_of
 from ganger.store.engine import open_store
 from support.objects.job_objects import batch_job, made, owned
 from support.objects.mixed_gpus import GPU, WAYS, job_with, supply

@@ -16,12 +16,12 @@ from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import CURRENT, draft
-from ganger.queries.past.timeline import DAY, timeline
-from ganger.queries.report import projection
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of
-from ganger.queries.report.tracker import JobTracker
+from ganger.history.timeline import DAY, timeline
 from ganger.replay.exporting.retention import prune
+from ganger.report import projection
+from ganger.report.projection import projection_of
+from ganger.report.report import report_of
+from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
@@ -143,7 +143,7 @@ def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
 KILLED = """
 import os, signal, sys
 from sqlalchemy import event
-from ganger.queries.report import projection
+from ganger.report import projection
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -10,12 +10,12 @@ from msgspec.structs import astuple
 from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
-from ganger.queries.report.report import report_of
-from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
-from ganger.queries.report.summary import summary_of
-from ganger.queries.report.totals import GROUPINGS
-from ganger.queries.report.waits import size_of
-from ganger.replay.planning.waits import wait_seconds
+from ganger.plan.waits import wait_seconds
+from ganger.report.report import report_of
+from ganger.report.rows import Capacity, JobRow, Period, Projection
+from ganger.report.summary import summary_of
+from ganger.report.totals import GROUPINGS
+from ganger.report.waits import size_of
 from support.suite.rounds import rounds
 
 H = 3600 * SECOND

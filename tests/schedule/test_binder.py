@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.domain.log.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
-from ganger.live.scheduling.binder import POSITION_ANNOTATION
-from ganger.live.scheduling.claims.readiness import ClaimsAwaited, ClaimsRefused
-from ganger.live.scheduling.requests import no_answer
+from ganger.schedule.binder import POSITION_ANNOTATION
+from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsRefused
+from ganger.schedule.requests import no_answer
 from ganger.store.log import EventLog
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule, run_state_machine_as_test
 
 from ganger.domain.log.events import NotUnderstood, PodEvicted
-from ganger.live.scheduling.requests import no_answer
 from ganger.replay.replay import StoredLog, replay
+from ganger.schedule.requests import no_answer
 from ganger.store.log import EventLog
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld

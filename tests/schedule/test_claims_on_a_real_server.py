@@ -12,17 +12,17 @@ import yaml
 from ganger.domain.kube import kinds
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
+from ganger.domain.observing.observer import Observation
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
-from ganger.live.api_server.kubeconfig import access_by
-from ganger.live.observing.observer import Observation
-from ganger.live.recording.writer import RecordWriter
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.claims.claim_actuator import ClaimActuator
-from ganger.live.scheduling.requests import MERGE_PATCH, RequestPool, no_answer
+from ganger.record.writer import RecordWriter
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.binder import Binder
+from ganger.schedule.claims.claim_actuator import ClaimActuator
+from ganger.schedule.requests import MERGE_PATCH, RequestPool, no_answer
+from ganger.sources.api_server.kubeconfig import access_by
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.real_api_server import needs_assets, wait_until

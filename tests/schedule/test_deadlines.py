@@ -5,19 +5,19 @@ from io import BytesIO
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from tests.live.scheduling.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
+from tests.live.scheduling.test_rules import Scheduled, stored
+from tests.replay.planning.test_runs import limits_of
 
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.deadlines import deadline_of, latest_end, limits_revision
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.plan.recorded_load import load_of_store
 from ganger.replay.exporting.redact import redact_log
-from ganger.replay.planning.recorded_load import load_of_store
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import START
-from tests.live.scheduling.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
-from tests.live.scheduling.test_rules import Scheduled, stored
-from tests.replay.planning.test_runs import limits_of
 
 JOB = job("Job", {})
 

@@ -3,7 +3,6 @@
 from itertools import permutations
 
 import pytest
-
 from tests.live.scheduling.test_gang_terms import KAI, RACK, WAYS, Gang
 from tests.live.scheduling.test_gangs_of_kueue import below, workload
 from tests.live.scheduling.test_rules import manifest

@@ -6,15 +6,6 @@ from contextlib import ExitStack
 from http import HTTPStatus
 
 import pytest
-
-from ganger.cli.main import run
-from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
-from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
-from ganger.worker.clocks import wall_us
-from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
-from real_cluster.gateway import Gateway, Refusal
-from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 from tests.live.scheduling.test_gpu_policy_on_a_real_server import (
     JOB_BACKOFF_S,
     RACK,
@@ -25,6 +16,15 @@ from tests.live.scheduling.test_gpu_policy_on_a_real_server import (
 )
 from tests.live.scheduling.test_gpu_situations_on_a_real_server import held, member, post, run_on
 from tests.live.scheduling.test_whole_gangs_on_a_real_server import VOLCANO_CRD, VOLCANO_GROUPS
+
+from ganger.cli.main import run
+from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.testing.manifests import Manifest, configuration, node, pod, priority_class
+from ganger.worker.clocks import wall_us
+from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
+from real_cluster.gateway import Gateway, Refusal
+from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
 
 pytestmark = needs_assets
 

@@ -5,31 +5,31 @@ from io import BytesIO
 
 import msgspec
 import pytest
+from tests.live.scheduling.test_gang_terms import DELETED, Gang
+from tests.live.scheduling.test_rules import pod, stored
 
 from ganger.domain.admission.check_stored import StoredManifests
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
-from ganger.live.observing.observer import Observation, Observer
-from ganger.live.scheduling.last_check import missing_members
-from ganger.live.scheduling.short_gangs import ShortGangs
-from ganger.queries.why.question import why, why_job
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
+from ganger.schedule.last_check import missing_members
+from ganger.schedule.short_gangs import ShortGangs
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why, why_job
 from ganger.worker.cluster import Cluster
 from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set
 from support.questions.asking import answer, codes
-from tests.live.scheduling.test_gang_terms import DELETED, Gang
-from tests.live.scheduling.test_rules import pod, stored
 
 NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
 SET = "LeaderWorkerSet/default/serve"

@@ -3,18 +3,18 @@
 from io import BytesIO
 
 import pytest
+from tests.live.scheduling.test_rules import Scheduled, codes_of, manifest, node, pod, stored
 
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.observer import Observer
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.observer import Observer
-from ganger.live.scheduling.pod_status import wanted_of
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
+from ganger.schedule.pod_status import wanted_of
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.worker.cluster import Cluster
 from support.questions.asking import answer, codes
-from tests.live.scheduling.test_rules import Scheduled, codes_of, manifest, node, pod, stored
 
 RACK = "example.com/rack"
 REQUIRED = "kueue.x-k8s.io/podset-required-topology"

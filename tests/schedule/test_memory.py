@@ -18,14 +18,14 @@ from ganger.domain.state import queue, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu import residents
 from ganger.domain.state.state import State
-from ganger.live.jobs import makers
-from ganger.live.jobs.owners import JOB_NAME
-from ganger.live.queues.kueue import reading
-from ganger.live.scheduling import status_reporter
-from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.live.scheduling.requests import ServerAnswer
-from ganger.queries.why.because import because
+from ganger.domain.workloads.jobs import makers
+from ganger.domain.workloads.jobs.owners import JOB_NAME
+from ganger.domain.workloads.queues.kueue import reading
+from ganger.schedule import status_reporter
+from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.requests import ServerAnswer
 from ganger.store.log import EventLog
+from ganger.why.because import because
 from support.running.binding_world import BindingWorld
 
 FIXED_SIZES = (

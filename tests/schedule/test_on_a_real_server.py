@@ -8,7 +8,7 @@ from pathlib import Path
 import httpx2
 import pytest
 
-from ganger.replay.simulating.scenarios import Scenario, find_scenarios
+from ganger.simulate.scenarios import Scenario, find_scenarios
 from ganger.testing.manifests import node, pod
 from real_cluster import two_jobs
 from real_cluster.at_rest import reading

@@ -8,8 +8,8 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.gpu.closures import DEVICE_ERROR
-from ganger.live.scheduling import outdated_statuses
-from ganger.live.scheduling.outdated_statuses import REVIEW_EVERY_US, OutdatedStatuses, nodes_left_out
+from ganger.schedule import outdated_statuses
+from ganger.schedule.outdated_statuses import REVIEW_EVERY_US, OutdatedStatuses, nodes_left_out
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 

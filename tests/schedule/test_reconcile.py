@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.live.recording.handover import SchedulerRole, handed_over
-from ganger.live.recording.writer import RecordWriter
-from ganger.live.scheduling.reconcile import Reconciling
+from ganger.record.handover import SchedulerRole, handed_over
+from ganger.record.writer import RecordWriter
+from ganger.schedule.reconcile import Reconciling
 from ganger.store.log import EventLog
 from ganger.worker.loop import Decider
 from support.objects.build import node, pod

@@ -10,9 +10,9 @@ from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import KindListed, SchedulerConfigured
-from ganger.live.recording.writer import RecordWriter
-from ganger.live.scheduling.leading import TRUSTED_S, Candidate
-from ganger.live.scheduling.name_lease import NameTaken
+from ganger.record.writer import RecordWriter
+from ganger.schedule.leading import TRUSTED_S, Candidate
+from ganger.schedule.name_lease import NameTaken
 from ganger.store.errors import StaleEpoch, StoreUnavailable
 from ganger.store.leases import UNSETTLED, acquire, release, unsettled
 from ganger.worker.clocks import SystemClock
@@ -29,7 +29,7 @@ from support.stores.leasing import current_lease
 @pytest.fixture
 def world(tmp_path, monkeypatch):
     for module in ("leading", "name_lease"):
-        monkeypatch.setattr(f"ganger.live.scheduling.{module}.BEAT_S", 0.3)
+        monkeypatch.setattr(f"ganger.schedule.{module}.BEAT_S", 0.3)
     with BindingApiServer().running() as server:
         yield World(server, tmp_path)
 

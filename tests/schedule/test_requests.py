@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from ganger.live.api_server.kubeconfig import Access, ClusterEntry
-from ganger.live.scheduling.requests import STRATEGIC_PATCH, RequestPool, WriteRequest
+from ganger.schedule.requests import STRATEGIC_PATCH, RequestPool, WriteRequest
+from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
 
 PATIENCE_S = 60
 

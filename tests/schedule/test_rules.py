@@ -6,26 +6,26 @@ import pytest
 
 from ganger.api.metrics import Metrics
 from ganger.cli.text.why import render_why
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.live.observing.observer import Observation, Observer
-from ganger.queries.lookup.named_like import named_like
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import whatif
+from ganger.history.lookup.named_like import named_like
+from ganger.history.times.moments import Moment
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
+from ganger.whatif.whatif import whatif
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects import build

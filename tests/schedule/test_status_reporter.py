@@ -10,7 +10,7 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.api.monitoring.scheduler_metrics import metrics_of
-from ganger.domain.explaining.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
+from ganger.domain.describing.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -26,19 +26,19 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.gpu.reservations import reservations
-from ganger.live.recording.progress import RecorderProgress
-from ganger.live.recording.writer import RecordWriter
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.live.scheduling.kube_events import BURST, EventWriter
-from ganger.live.scheduling.requests import ServerAnswer, no_answer
-from ganger.live.scheduling.status_reporter import (
+from ganger.record.progress import RecorderProgress
+from ganger.record.writer import RecordWriter
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.kube_events import BURST, EventWriter
+from ganger.schedule.requests import ServerAnswer, no_answer
+from ganger.schedule.status_reporter import (
     CAUSE_WITHIN_US,
     REMIND_EVERY_US,
     StatusReporter,
     with_cause,
 )
-from ganger.queries.why.because import because
+from ganger.why.because import because
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.unreliable_api_server import (

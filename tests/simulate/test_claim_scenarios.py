@@ -10,7 +10,7 @@ import pytest
 
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.simulating.scenarios import read_scenario, run_scenario
+from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from support.paths import TESTS

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.replay.simulating.traces import BadTrace, read_trace
+from ganger.simulate.traces import BadTrace, read_trace
 
 
 def read(folder, times, duration="36000", gpu="8"):

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ganger.replay.simulating.scenarios import read_scenario, run_scenario
+from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import open_store
 from support.objects.build import group, node, pod
 from support.objects.devices import DRIVER, Manifest, claim, device, gpus, holding, pool, request, resource

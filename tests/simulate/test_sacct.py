@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from ganger.replay.simulating.sacct import COMMAND
-from ganger.replay.simulating.traces import GPU, BadTrace, read_trace
+from ganger.simulate.sacct import COMMAND
+from ganger.simulate.traces import GPU, BadTrace, read_trace
 from support.paths import REPO
 
 REAL = Path(__file__).with_name("sacct-22.05.txt")

@@ -9,14 +9,14 @@ from hypothesis import strategies as st
 
 from ganger.cli.policies import config_of_policy
 from ganger.domain.gpus.cards import CARD
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.waits import percentile
-from ganger.replay.planning.load import load_of_trace
-from ganger.replay.planning.recorded_load import load_of_store
-from ganger.replay.planning.run import run_load
-from ganger.replay.simulating.simulate import Waits, simulate
-from ganger.replay.simulating.trace_jobs import GPU, Job
-from ganger.replay.simulating.traces import Trace
+from ganger.plan.load import load_of_trace
+from ganger.plan.recorded_load import load_of_store
+from ganger.plan.run import run_load
+from ganger.report.projection import projection_of
+from ganger.report.waits import percentile
+from ganger.simulate.simulate import Waits, simulate
+from ganger.simulate.trace_jobs import GPU, Job
+from ganger.simulate.traces import Trace
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node
 from ganger.worker.clocks import VirtualClock

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.replay.simulating.scenarios import find_scenarios, read_scenario, run_scenario
+from ganger.simulate.scenarios import find_scenarios, read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from support.paths import TESTS
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 import yaml
 
-from ganger.replay.simulating.scenarios import BadScenario, find_scenarios, read_scenario, run_scenario
+from ganger.simulate.scenarios import BadScenario, find_scenarios, read_scenario, run_scenario
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from support.objects.build import composite, group, node, pod

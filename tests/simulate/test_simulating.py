@@ -8,8 +8,8 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.replay.replay import StoredLog, replay
-from ganger.replay.simulating.simulate import SimulationSummary, Waits, simulate
-from ganger.replay.simulating.traces import Job, Trace
+from ganger.simulate.simulate import SimulationSummary, Waits, simulate
+from ganger.simulate.traces import Job, Trace
 from ganger.store.engine import Store
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.errors import GangerError
-from ganger.replay.simulating.traces import BadTrace, Job, read_trace
+from ganger.simulate.traces import BadTrace, Job, read_trace
 from support.objects.books import MemoryCluster
 from support.paths import REPO
 

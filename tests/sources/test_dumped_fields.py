@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from ganger.live.reading.dumping import write_dump
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
+from ganger.sources.reading.dumping import write_dump
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.real_api_server import needs_assets

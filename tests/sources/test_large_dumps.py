@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError
-from ganger.live.observing.kept_objects import plain, whole
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.live.saved import limits
-from ganger.live.saved.yaml_items import read_quickly
+from ganger.domain.workloads.kept.kept_objects import plain, whole
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
+from ganger.sources.saved import limits
+from ganger.sources.saved.yaml_items import read_quickly
 from ganger.store.engine import open_store
 from ganger.store.errors import TooLarge
 from ganger.testing.manifests import group, node, pod
@@ -46,7 +46,7 @@ def read(path):
 def map_all(monkeypatch):
     def small_windows():
         for module in ("limits", "mapped_text", "json_values", "parts"):
-            monkeypatch.setattr(f"ganger.live.saved.{module}.WINDOW", 32)
+            monkeypatch.setattr(f"ganger.sources.saved.{module}.WINDOW", 32)
 
     return small_windows
 
@@ -79,7 +79,7 @@ def test_a_mapped_text_is_read_like_one_in_memory(tmp_path, map_all, text, packe
 def test_only_a_dump_in_json_may_be_larger_than_other_text(tmp_path, map_all, monkeypatch):
     map_all()
     for module in ("limits", "parts"):
-        monkeypatch.setattr(f"ganger.live.saved.{module}.MOST_WHOLE", 200)
+        monkeypatch.setattr(f"ganger.sources.saved.{module}.MOST_WHOLE", 200)
     (tmp_path / "json").write_text(LIST)
     (tmp_path / "comments").write_text('# "metadata"\n' * 100)
     (tmp_path / "yaml").write_text(yaml.safe_dump(json.loads(LIST)))

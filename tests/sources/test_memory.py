@@ -25,8 +25,8 @@ MOST_MIB = 300
 READ = """
 import sys
 from pathlib import Path
-from ganger.live.api_server.opening import open_cluster
-from ganger.live.reading.following import follow
+from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.reading.following import follow
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

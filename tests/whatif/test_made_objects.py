@@ -4,9 +4,9 @@ import pytest
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.log.events import KindListed
-from ganger.replay.comparing.applying import apply_any
-from ganger.replay.comparing.whatif import whatif
 from ganger.testing.manifests import GPU, group, node, pod, within
+from ganger.whatif.applying import apply_any
+from ganger.whatif.whatif import whatif
 from support.objects.job_objects import owned
 from support.questions.asking import answer
 from support.running.observed import added, observed

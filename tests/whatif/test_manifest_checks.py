@@ -6,10 +6,10 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.live.read_kinds.keeping import picked
-from ganger.queries.why.trial.read_edits import declared_for
-from ganger.replay.comparing.immutable_fields import as_updated
-from ganger.replay.comparing.manifest_checks import check_manifest
+from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.whatif.immutable_fields import as_updated
+from ganger.whatif.manifest_checks import check_manifest
+from ganger.why.trial.read_edits import declared_for
 from support.commands.cli_world import Ganger
 from support.objects.submitted_manifests import EDITS, GPU, MAIN, NEW, POD, SUSPENDED, manifest, volume
 

@@ -10,17 +10,17 @@ from ganger.domain.errors import CorruptLog, Expired, Invalid, NotFound
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodBound
-from ganger.queries.past.history import history
-from ganger.queries.times.moments import Moment, moment_of
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import WhatIf, whatif
-from ganger.replay.forking.outcomes import EntityOutcome, Victim
+from ganger.history.history import history
+from ganger.history.times.moments import Moment, moment_of
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.tables import origins
 from ganger.store.verify import verify
 from ganger.testing.manifests import configuration
+from ganger.whatif.forking.outcomes import EntityOutcome, Victim
+from ganger.whatif.whatif import WhatIf, whatif
+from ganger.why.question import why
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 from support.objects.build import START, composite, group, node, pod

@@ -7,12 +7,12 @@ import pytest
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.kept_help import HelpQuestion, KeptHelp
-from ganger.replay.comparing.tried_help import HelpTrials
-from ganger.replay.comparing.whatif import Change, whatif
-from ganger.replay.forking.forks import advance_together, forks_of
+from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
+from ganger.whatif.forking.forks import advance_together, forks_of
+from ganger.whatif.tried_help import HelpTrials
+from ganger.whatif.whatif import Change, whatif
+from ganger.why.kept_help import HelpQuestion, KeptHelp
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 from support.objects.build import START, Manifest, composite, group, node, pod

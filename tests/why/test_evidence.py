@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.times import SECOND
-from ganger.queries.why.question import why_job
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from support.questions.asking import answer, case_of
 
 GPU, START = "nvidia.com/gpu", "2026-01-01T10:00:00Z"

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import Expired, NotFound
-from ganger.domain.explaining.figures import VerdictKind
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from support.objects.build import START, group, node, pod

@@ -7,13 +7,13 @@ import pytest
 
 from ganger.cli.text.history import render_history
 from ganger.cli.text.why import render_why
-from ganger.domain.explaining.figures import NodeOverview, VerdictKind
+from ganger.domain.describing.figures import NodeOverview, VerdictKind
 from ganger.domain.kube.kinds import KINDS, Kind
-from ganger.queries.past.history import history
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.question import why
-from ganger.replay.simulating.scenarios import read_scenario, run_scenario
+from ganger.history.history import history
+from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
+from ganger.why.answer.explanation import Explanation
+from ganger.why.question import why
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.paths import TESTS

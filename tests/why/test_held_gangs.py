@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import NODE, POD_GROUP
-from ganger.live.foreign.missing_quota import missing_quota
-from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import whatif
+from ganger.domain.workloads.foreign.missing_quota import missing_quota
+from ganger.whatif.whatif import whatif
+from ganger.why.question import why
+from ganger.why.waiting.queue import queue_of
 from support.objects.build import node
 from support.running.observed import RECORDINGS, observed, read_changes, recorded
 

@@ -3,9 +3,9 @@
 import pytest
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.queries.why.checks.registry import checks_of
-from ganger.queries.why.next_steps.adding import with_next_steps
-from ganger.queries.why.next_steps.by_code import STEPS
+from ganger.why.checks.registry import checks_of
+from ganger.why.next_steps.adding import with_next_steps
+from ganger.why.next_steps.by_code import STEPS
 from support.objects.build import node
 from support.objects.job_objects import NODE, batch_job, pod
 from support.objects.volumes import claim, local_class, storage_class, volume, with_metadata

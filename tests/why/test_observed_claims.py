@@ -9,16 +9,16 @@ import pytest
 
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.admission.documents import read_documents
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.volumes.choice import with_selected_node
-from ganger.queries.disagreements.listing import disagreements
-from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import whatif
 from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.whatif.whatif import whatif
+from ganger.why.disagreements.listing import disagreements
+from ganger.why.question import why
+from ganger.why.waiting.queue import queue_of
 from support.objects import volumes
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
 from support.objects.devices import Manifest, claim, holding

@@ -5,11 +5,11 @@ from pathlib import Path
 import pytest
 
 from ganger.cli.named_objects import find_object
-from ganger.domain.explaining.event_summaries import summary_of
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.queries.why.question import why
 from ganger.store.engine import Store
+from ganger.why.question import why
 from support.objects.build import Manifest, group, node, pod
 from support.running.advising import Advising
 from support.running.observed import observed, recorded

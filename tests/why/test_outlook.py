@@ -6,11 +6,11 @@ import pytest
 from msgspec import json
 
 from ganger.cli.text.why import render_why
-from ganger.domain.counterfactuals import more_nodes, search_budget
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience
-from ganger.queries.why.answer.headline import caveat_of, headline_of, result_of
-from ganger.queries.why.question import why_job
+from ganger.why.answer.headline import caveat_of, headline_of, result_of
+from ganger.why.counterfactuals import more_nodes, search_budget
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from support.objects.job_objects import NODE, batch_job, owned
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing

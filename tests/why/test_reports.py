@@ -7,7 +7,7 @@ import re
 import pytest
 
 from ganger.domain.findings.finding import Stage
-from ganger.queries.why.checks.registry import checks_of
+from ganger.why.checks.registry import checks_of
 from support.commands.cli_world import Ganger
 from support.paths import REPO
 from support.questions.asking import REPORTS

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import kind_named
-from ganger.live.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
-from ganger.queries.why.question import until, why
+from ganger.why.question import until, why
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, refused
 

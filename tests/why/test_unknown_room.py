@@ -14,12 +14,12 @@ from hypothesis import strategies as st
 
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.queries.waiting.queue import queue_of
-from ganger.queries.why.question import why
-from ganger.queries.why.trial.unknown_room import shortage_in_all
-from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
+from ganger.whatif.whatif import whatif
+from ganger.why.question import why
+from ganger.why.trial.unknown_room import shortage_in_all
+from ganger.why.waiting.queue import queue_of
 from support.commands.odd_input import paths
 from support.objects import devices, volumes
 from support.objects.build import Manifest, node, pod

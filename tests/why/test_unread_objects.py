@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.question import why
+from ganger.why.answer.explanation import Explanation
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why
 from support.objects.build import node, pod
 from support.running.observed import RECORDINGS, Change, added, observed, read_changes
 

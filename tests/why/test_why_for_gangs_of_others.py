@@ -5,9 +5,9 @@ from typing import NamedTuple
 
 import pytest
 
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.why.question import until, why
+from ganger.why.question import until, why
 from support.running.observed import observed, recorded
 
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
-from ganger.queries.past.changes import Changes, fold_and_compare
+from ganger.history.changes import Changes, fold_and_compare
 from ganger.store.engine import Store
 from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import VirtualClock

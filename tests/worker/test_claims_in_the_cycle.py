@@ -4,18 +4,18 @@ from typing import Any
 
 import pytest
 
+from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.errors import CorruptLog
-from ganger.domain.explaining.proofs.feasibility import NOT_FOUND, feasibility
-from ganger.domain.explaining.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
-from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, leaf, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.whatif.whatif import whatif
+from ganger.why.explaining.proofs.feasibility import NOT_FOUND, feasibility
 from ganger.worker.object_views import as_shown
 from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
 from support.objects.devices import claim, device, gpus, holding, pool, request

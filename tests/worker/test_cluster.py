@@ -24,10 +24,10 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.comparing.whatif import whatif
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import IdempotencyMismatch
 from ganger.store.snapshots import Snapshots
+from ganger.whatif.whatif import whatif
 from ganger.worker import cluster as cluster_module
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
+from ganger.advising.scheduler_verdicts import admission_of, refusal_of
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.store.verify import verify

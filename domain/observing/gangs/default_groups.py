@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 
-from ganger.live.foreign.gang_members import maker_of
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod, KeptPodSpec, KeptPodStatus
+from ganger.domain.observing.gangs.gang_members import maker_of
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, KeptPodStatus
 
 
 def group_of_job_pod(pod: KeptPod) -> str | None:

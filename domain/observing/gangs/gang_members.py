@@ -6,14 +6,14 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.live.foreign.labelled import Labelled
-from ganger.live.foreign.leaders import Leader, leader_in
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.jobs.owners import JOB_NAME, JOB_UID
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod
-from ganger.live.observing.required_topologies import Required, required_of_pod
-from ganger.live.read_kinds.keeping import owner_among
+from ganger.domain.observing.gangs.leaders import Leader, leader_in
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.foreign.labelled import Labelled
+from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.jobs.owners import JOB_NAME, JOB_UID
+from ganger.domain.workloads.kept.kept_objects import KeptPod
+from ganger.domain.workloads.kept.required_topologies import Required, required_of_pod
+from ganger.domain.workloads.read_kinds.keeping import owner_among
 
 _USUAL_NAME: Final = "ganger"
 """A record or a dump does not say for which names ganger decides. Its answers must be the same."""

@@ -7,15 +7,17 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.job_indexes import count_indexes
+from ganger.domain.observing.gangs.leaders import Leader, MadeLater, later_in_job, later_in_set
+from ganger.domain.observing.gangs.memberships import namings_of
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.read_objects import MOST_OWNERS
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preference_in
-from ganger.live.foreign.leaders import Leader, MadeLater, later_in_job, later_in_set
-from ganger.live.foreign.stages import Stage, stages_in
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.jobs.readers.leader_worker_set import LeaderWorkerSetReader
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.foreign.stages import Stage, stages_in
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.kept.kept_objects import (
     Kept,
     KeptCondition,
     KeptMetadata,
@@ -23,11 +25,9 @@ from ganger.live.observing.kept_objects import (
     KeptSchedulingGroup,
     Source,
 )
-from ganger.live.observing.memberships import namings_of
-from ganger.live.observing.required_topologies import Required, required_of_job
-from ganger.live.read_kinds.keeping import as_json
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.observing import MOST_OWNERS
+from ganger.domain.workloads.kept.required_topologies import Required, required_of_job
+from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
 _SET: Final = LeaderWorkerSetReader.declared.name

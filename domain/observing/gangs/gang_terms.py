@@ -12,14 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.log.unchecked_names import as_name
-from ganger.domain.state.stored_manifests import (
-    FOLLOWERS,
-    MOST_FOLLOWERS,
-    PREFERS,
-    REFUSED_BECAUSE,
-    preference_term,
-)
-from ganger.live.foreign.gang_members import (
+from ganger.domain.observing.gangs.gang_members import (
     GangMember,
     GangMembers,
     is_ours,
@@ -27,13 +20,20 @@ from ganger.live.foreign.gang_members import (
     owner_uid_of,
     required_by,
 )
-from ganger.live.foreign.gang_owners import GangOwners
-from ganger.live.foreign.inferred_gangs import inferred_minimum
-from ganger.live.foreign.minimums import minimum_of, note_placed
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod, KeptPodSpec, Source
-from ganger.live.observing.required_topologies import Required, constraint_of
-from ganger.live.read_kinds.keeping import owner_among
+from ganger.domain.observing.gangs.gang_owners import GangOwners
+from ganger.domain.observing.gangs.inferred_gangs import inferred_minimum
+from ganger.domain.observing.gangs.minimums import minimum_of, note_placed
+from ganger.domain.observing.journal import Journal
+from ganger.domain.state.stored_manifests import (
+    FOLLOWERS,
+    MOST_FOLLOWERS,
+    PREFERS,
+    REFUSED_BECAUSE,
+    preference_term,
+)
+from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, Source
+from ganger.domain.workloads.kept.required_topologies import Required, constraint_of
+from ganger.domain.workloads.read_kinds.keeping import owner_among
 
 
 class GangTerms:

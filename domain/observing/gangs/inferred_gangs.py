@@ -8,8 +8,8 @@ inside another one, such as an AppWrapper.
 The followers of a leader are not such Pods. The policy `gpu` keeps room for them, so they count.
 """
 
-from ganger.live.foreign.gang_owners import GangOwners
-from ganger.live.foreign.minimums import Members
+from ganger.domain.observing.gangs.gang_owners import GangOwners
+from ganger.domain.observing.gangs.minimums import Members
 
 
 def inferred_minimum(members: Members, owners: GangOwners, declared: int) -> int | None:

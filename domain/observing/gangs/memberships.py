@@ -11,9 +11,9 @@ from typing import Final
 import msgspec
 
 from ganger.domain.log.unchecked_names import as_name
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.kept.kept_objects import KeptPod
 
 KUBERNETES: Final = "Kubernetes"
 """The system of Kubernetes' own groups, which always keep their names."""

@@ -11,8 +11,8 @@ Where the Jobs are not known, each Pod that has succeeded counts for the members
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
-from ganger.live.foreign.gang_members import GangMember
-from ganger.live.foreign.gang_owners import GangOwners, JobProgress
+from ganger.domain.observing.gangs.gang_members import GangMember
+from ganger.domain.observing.gangs.gang_owners import GangOwners, JobProgress
 
 Members = Mapping[GangMember, set[str]]
 

@@ -23,29 +23,29 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.observing.gangs.default_groups import DefaultGroups, group_of_job_pod
+from ganger.domain.observing.gangs.gang_members import maker_of
+from ganger.domain.observing.gangs.gang_terms import GangTerms
+from ganger.domain.observing.gangs.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
+from ganger.domain.observing.gangs.present_pods import PresentPod, PresentPods, present_in
+from ganger.domain.observing.gangs.workload_groups import GroupChange, WorkloadGroups
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.known_objects import KnownObjects
 from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.live.foreign.adapter import ForeignGang
-from ganger.live.foreign.gang_members import maker_of
-from ganger.live.foreign.gang_terms import GangTerms
-from ganger.live.foreign.groups import MadeGroup, groups_of
-from ganger.live.foreign.labelled import Labelled
-from ganger.live.foreign.present_pods import PresentPod, PresentPods, present_in
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.observing.default_groups import DefaultGroups, group_of_job_pod
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.foreign.adapter import ForeignGang
+from ganger.domain.workloads.foreign.groups import MadeGroup, groups_of
+from ganger.domain.workloads.foreign.labelled import Labelled
+from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.kept.kept_objects import (
     KeptMetadata,
     KeptPod,
     Source,
 )
-from ganger.live.observing.known_objects import KnownObjects
-from ganger.live.observing.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
-from ganger.live.observing.observed_manifests import (
+from ganger.domain.workloads.kept.observed_manifests import (
     GROUP_KINDS,
     check_name,
 )
-from ganger.live.versions.workload_groups import GroupChange, WorkloadGroups
 
 
 class ObservedGang(NamedTuple):

@@ -8,10 +8,10 @@ from collections.abc import Collection
 
 import msgspec
 
+from ganger.domain.observing.gangs.gang_members import maker_of
+from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.live.foreign.gang_members import maker_of
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod
+from ganger.domain.workloads.kept.kept_objects import KeptPod
 
 
 class PresentPod(msgspec.Struct, frozen=True, array_like=True, gc=False):

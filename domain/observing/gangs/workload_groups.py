@@ -10,8 +10,8 @@ import msgspec
 
 from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_in
 from ganger.domain.log.envelope import canonical
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.kept_objects import KeptPod
+from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.kept.kept_objects import KeptPod
 
 
 class GroupChange(NamedTuple):

@@ -12,14 +12,14 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.quota.gang_queues import summed
-from ganger.live.foreign.kai import KAI_GROUP, Kai
-from ganger.live.foreign.volcano import VOLCANO_GROUP, Volcano
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
-from ganger.live.observing.required_topologies import KAI_PLACEMENT
-from ganger.live.queues.kai import NODE_POOL
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.domain.workloads.foreign.kai import KAI_GROUP, Kai
+from ganger.domain.workloads.foreign.volcano import VOLCANO_GROUP, Volcano
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.kept.required_topologies import KAI_PLACEMENT
+from ganger.domain.workloads.queues.kai import NODE_POOL
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 
 _VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 _WITHOUT_OPERATOR: Final = frozenset(

@@ -12,13 +12,13 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
-from ganger.live.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.pods_of_jobs import owner_reference, qualified_kind
-from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
-from ganger.live.queues.kueue.reading import QUEUE_LABEL, kueue_reading
-from ganger.live.read_kinds.declaration import MIN_PARALLELISM
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
+from ganger.domain.workloads.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
+from ganger.domain.workloads.kept.declaration import MIN_PARALLELISM
+from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
+from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 
 DEFAULT_QUEUE: Final = "default"
 IN_DEFAULT_QUEUE: Final = (

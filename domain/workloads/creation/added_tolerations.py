@@ -16,11 +16,11 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.owners import JOB_NAME
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.jobs.reader import JobReader
-from ganger.live.jobs.registry import READERS
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.owners import JOB_NAME
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.reader import JobReader
+from ganger.domain.workloads.jobs.registry import READERS
 
 _EFFECT: Final = "NoSchedule"
 _MANAGED_BY_KUEUE: Final = "kueue.x-k8s.io/managed"

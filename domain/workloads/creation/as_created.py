@@ -5,9 +5,9 @@ from typing import Any
 
 from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.state.state import State
-from ganger.live.creation.added_tolerations import added_tolerations
-from ganger.live.read_kinds.objects import object_of, objects_of_kind
-from ganger.live.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
+from ganger.domain.workloads.creation.added_tolerations import added_tolerations
+from ganger.domain.workloads.read_kinds.objects import object_of, objects_of_kind
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 
 
 def as_created(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:

@@ -6,8 +6,8 @@ from typing import Final
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
-from ganger.live.jobs.view import JobView
-from ganger.live.read_kinds.events import events_about
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.read_kinds.events import events_about
 
 _EXISTS: Final = re.compile(r'([a-z]+)[\w.]* "([^"]+)" already exists$')
 

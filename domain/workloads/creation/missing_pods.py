@@ -9,14 +9,14 @@ from ganger.domain.admission.priority import default_class
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.state import State
-from ganger.live.creation.as_created import as_created
-from ganger.live.creation.job_events import events_of_job
-from ganger.live.creation.refusals import CreationRefusal, creation_refusal
-from ganger.live.creation.wrong_amounts import wrong_amount
-from ganger.live.jobs.reader import PodRole
-from ganger.live.jobs.view import JobView
-from ganger.live.read_kinds.objects import objects_of_kind
-from ganger.live.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.job_events import events_of_job
+from ganger.domain.workloads.creation.refusals import CreationRefusal, creation_refusal
+from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 
 
 class MissingPods(NamedTuple):

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.live.read_kinds.declaration import Fields, ReadKind, Value
+from ganger.domain.workloads.kept.declaration import Fields, ReadKind, Value
 
 
 def wrong_amount(kind: ReadKind, manifest: Mapping[str, Any]) -> str | None:

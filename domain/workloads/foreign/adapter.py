@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
 from ganger.domain.state.objects import Rack
-from ganger.live.observing.kept_objects import Kept, KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
-from ganger.live.observing.verdicts import Verdict, repeated
+from ganger.domain.workloads.kept.kept_objects import Kept, KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
+from ganger.domain.workloads.kept.verdicts import Verdict, repeated
 
 
 class SubGroup(NamedTuple):

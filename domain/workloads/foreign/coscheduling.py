@@ -5,8 +5,8 @@ from typing import Any
 
 import msgspec
 
-from ganger.live.foreign.adapter import Adapter, ForeignGang
-from ganger.live.observing.kept_objects import Kept, KeptMetadata, KeptPod
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.kept.kept_objects import Kept, KeptMetadata, KeptPod
 
 
 class _CoschedulingSpec(Kept):

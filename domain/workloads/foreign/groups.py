@@ -7,8 +7,8 @@ import msgspec
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
 from ganger.domain.state.stored_manifests import NEEDS_NO_POD, PREFERS, SYSTEM, TASK_MINIMUMS, preference_term
-from ganger.live.foreign.adapter import ForeignGang, SubGroup
-from ganger.live.observing.kept_objects import KeptMetadata
+from ganger.domain.workloads.foreign.adapter import ForeignGang, SubGroup
+from ganger.domain.workloads.kept.kept_objects import KeptMetadata
 
 OBJECT_NAME: Final = "ganger.dev/object-name"
 """Annotation: the name that a gang of another system has there, if the log had to call it otherwise."""

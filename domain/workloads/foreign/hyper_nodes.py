@@ -8,9 +8,9 @@ import msgspec
 
 from ganger.domain.kube.node_selectors import label_selector_of, selects
 from ganger.domain.state.state import State
-from ganger.live.observing.kept_objects import Kept
-from ganger.live.read_kinds.gang_queues import HYPER_NODE
-from ganger.live.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.kept.kept_objects import Kept
+from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE
+from ganger.domain.workloads.read_kinds.objects import objects_of_kind
 
 
 class _HyperSelector(Kept):

@@ -8,10 +8,10 @@ import msgspec
 from ganger.domain.gpus.fractions import FRACTION, MEMORY
 from ganger.domain.log.unchecked_names import as_name
 from ganger.domain.state.objects import Rack
-from ganger.live.foreign.adapter import Adapter, ForeignGang, SubGroup
-from ganger.live.observing.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
-from ganger.live.observing.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
-from ganger.live.reporters.kai import KAI_SCHEDULER
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, SubGroup
+from ganger.domain.workloads.kept.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
+from ganger.domain.workloads.kept.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
+from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
 
 KAI_GROUP = "pod-group-name"
 """The annotation in which a Pod names its PodGroup."""

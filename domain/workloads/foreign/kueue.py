@@ -7,8 +7,8 @@ from typing import Any
 
 import msgspec
 
-from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet, size_in
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, PodSet, size_in
+from ganger.domain.workloads.kept.kept_objects import (
     Kept,
     KeptCondition,
     KeptEvent,
@@ -16,7 +16,7 @@ from ganger.live.observing.kept_objects import (
     KeptPod,
     KeptPodSpec,
 )
-from ganger.live.observing.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
+from ganger.domain.workloads.kept.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
 
 _SCHEDULER = "kueue"
 GROUP_NAME = "kueue.x-k8s.io/pod-group-name"

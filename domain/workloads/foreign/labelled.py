@@ -1,8 +1,8 @@
 """Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, minimum_in
-from ganger.live.foreign.adapter import Adapter, ForeignGang
-from ganger.live.observing.kept_objects import KeptPod
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.kept.kept_objects import KeptPod
 
 
 class Labelled(Adapter):

@@ -1,7 +1,7 @@
 """LeaderWorkerSet without another scheduler."""
 
-from ganger.live.foreign.adapter import Adapter, ForeignGang, size_in
-from ganger.live.observing.kept_objects import KeptPod
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, size_in
+from ganger.domain.workloads.kept.kept_objects import KeptPod
 
 
 class LeaderWorkerSet(Adapter):

@@ -1,14 +1,14 @@
 """The systems whose gangs ganger reads."""
 
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.coscheduling import Coscheduling
-from ganger.live.foreign.kai import Kai
-from ganger.live.foreign.kueue import Kueue
-from ganger.live.foreign.labelled import Labelled
-from ganger.live.foreign.leaderworkerset import LeaderWorkerSet
-from ganger.live.foreign.volcano import Volcano
-from ganger.live.observing.kept_objects import KeptEvent
-from ganger.live.observing.verdicts import Verdict, repeated
+from ganger.domain.workloads.foreign.adapter import Adapter
+from ganger.domain.workloads.foreign.coscheduling import Coscheduling
+from ganger.domain.workloads.foreign.kai import Kai
+from ganger.domain.workloads.foreign.kueue import Kueue
+from ganger.domain.workloads.foreign.labelled import Labelled
+from ganger.domain.workloads.foreign.leaderworkerset import LeaderWorkerSet
+from ganger.domain.workloads.foreign.volcano import Volcano
+from ganger.domain.workloads.kept.kept_objects import KeptEvent
+from ganger.domain.workloads.kept.verdicts import Verdict, repeated
 
 ADAPTERS: tuple[Adapter, ...] = (Volcano(), Coscheduling(), Kai(), Labelled(), Kueue(), LeaderWorkerSet())
 """A Pod that several of them know belongs to the gang of the first: it is the one that is scheduled."""

@@ -4,8 +4,8 @@ from typing import Final
 
 import msgspec
 
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.observing.kept_objects import KeptMetadata, Source, whole
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.kept.kept_objects import KeptMetadata, Source, whole
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 

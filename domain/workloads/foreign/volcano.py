@@ -8,8 +8,8 @@ import msgspec
 
 from ganger.domain.kube.quantities import canonical_quantity, milli
 from ganger.domain.kube.resources import amounts_of
-from ganger.live.foreign.adapter import Adapter, ForeignGang, PodSet
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, PodSet
+from ganger.domain.workloads.kept.kept_objects import (
     Kept,
     KeptCondition,
     KeptContainer,
@@ -20,7 +20,14 @@ from ganger.live.observing.kept_objects import (
     KeptResources,
     Quantity,
 )
-from ganger.live.observing.verdicts import ADMITTED, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
+from ganger.domain.workloads.kept.verdicts import (
+    ADMITTED,
+    SCHEDULED,
+    Verdict,
+    how_often,
+    verdict_in,
+    verdict_of,
+)
 
 VOLCANO_GROUP = "scheduling.k8s.io/group-name"
 """The annotation in which a Pod names its PodGroup."""

@@ -12,7 +12,7 @@ from ganger.domain.kube.uids import KeptUid
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
-from ganger.live.jobs.owners import Maker
+from ganger.domain.workloads.jobs.owners import Maker
 
 ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
 _Known: TypeAlias = dict[int, tuple[KeptUid, Maker]]

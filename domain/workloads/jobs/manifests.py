@@ -5,7 +5,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.live.jobs.reader import FieldPath, PodRole
+from ganger.domain.workloads.jobs.reader import FieldPath, PodRole
 
 _T = TypeVar("_T")
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from itertools import chain, count, repeat
 from typing import Any, Final
 
-from ganger.live.jobs.reader import OwnDomains
+from ganger.domain.workloads.jobs.reader import OwnDomains
 
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 

@@ -9,8 +9,8 @@ from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, Kind
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.read_kinds.declaration import fields
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.kept.declaration import fields
 
 GROUP_TEMPLATE: Final = "scheduling.k8s.io/group-template-name"
 """The annotation of a Job whose PodGroup is made from another's Workload, and not from `spec.scheduling`."""

@@ -10,12 +10,20 @@ from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import JOB_NAME, JOB_UID, VOLCANO_JOB, Maker, Owner, kind_word, named_above
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.reading.other_kinds import job_kinds_in
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owners import (
+    JOB_NAME,
+    JOB_UID,
+    VOLCANO_JOB,
+    Maker,
+    Owner,
+    kind_word,
+    named_above,
+)
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.other_kinds import job_kinds_in
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 
 _DEEPEST: Final = 16
 """No real job has so many levels."""

@@ -6,8 +6,8 @@ from typing import Any, Final
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.uids import uid_for_name
-from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
-from ganger.live.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.registry import READER_OF
 
 MOST_PODS: Final = 20_000
 

@@ -10,7 +10,7 @@ from typing import Any, ClassVar, NamedTuple
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.live.read_kinds.declaration import ReadKind
+from ganger.domain.workloads.kept.declaration import ReadKind
 
 FieldPath = tuple[str | int, ...]
 """The way to a field of an object: `("spec", "template")`."""

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from ganger.live.jobs.reader import JobReader
-from ganger.live.jobs.readers import (
+from ganger.domain.workloads.jobs.reader import JobReader
+from ganger.domain.workloads.jobs.readers import (
     app_wrapper,
     apps,
     argo,
@@ -15,7 +15,7 @@ from ganger.live.jobs.readers import (
     spark,
     volcano,
 )
-from ganger.live.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
 
 _WRAPPABLE: Final[tuple[JobReader, ...]] = (
     batch.BatchJobReader(),

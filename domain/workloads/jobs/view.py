@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.reader import JobPart, PodRole
+from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 
 __all__ = ["JobPart", "JobView"]
 

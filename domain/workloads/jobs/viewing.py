@@ -11,12 +11,12 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import Makers, ManifestsAt
-from ganger.live.jobs.ownership import JobNode, Ownership, ownership_in
-from ganger.live.jobs.reader import JobChild, JobPart, JobReader, is_active
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.view import JobView
-from ganger.live.read_kinds.objects import is_kind_read
+from ganger.domain.workloads.jobs.makers import Makers, ManifestsAt
+from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership_in
+from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, is_active
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 
 def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: Makers | None = None) -> JobView:

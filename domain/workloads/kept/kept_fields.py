@@ -10,7 +10,7 @@ from typing import Any, Final
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube import kinds
-from ganger.live.read_kinds.declaration import Fields, Value, fields
+from ganger.domain.workloads.kept.declaration import Fields, Value, fields
 
 _OF_VOLUME: Final = "accessModes storageClassName volumeAttributesClassName volumeMode"
 _CLAIM_SPEC: Final = fields(devices=fields("constraints requests"))

@@ -23,8 +23,8 @@ from ganger.domain.state.stored_manifests import (
     PREFERRED_TOPOLOGY,
 )
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
-from ganger.live.observing.required_topologies import REQUIRING
-from ganger.live.reporters.kai import EVICTION_ANNOTATIONS
+from ganger.domain.workloads.kept.required_topologies import REQUIRING
+from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
 
 Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]

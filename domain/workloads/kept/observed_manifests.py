@@ -27,8 +27,8 @@ from ganger.domain.state.stored_manifests import (
     read_priority_class,
 )
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.live.observing.kept_fields import kept_fields, upgrade_to_v1
-from ganger.live.observing.kept_objects import KeptCondition, KeptMetadata, KeptObject, Source, whole
+from ganger.domain.workloads.kept.kept_fields import kept_fields, upgrade_to_v1
+from ganger.domain.workloads.kept.kept_objects import KeptCondition, KeptMetadata, KeptObject, Source, whole
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
 

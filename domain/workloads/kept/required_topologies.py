@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
-from ganger.live.read_kinds.declaration import SLICE_TOPOLOGY
+from ganger.domain.workloads.kept.declaration import SLICE_TOPOLOGY
 
 KAI_PLACEMENT: Final = "kai.scheduler/topology-required-placement"
 _OF_KUEUE: Final = (REQUIRED_TOPOLOGY, SLICE_TOPOLOGY, f"{SLICE_TOPOLOGY}-constraints")

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_SCHEDULED
-from ganger.live.observing.kept_objects import KeptCondition, KeptEvent, KeptPod
+from ganger.domain.workloads.kept.kept_objects import KeptCondition, KeptEvent, KeptPod
 
 EVENT: Final = "Event"
 """Stands for the type of a condition where a scheduler wrote a Kubernetes Event instead."""

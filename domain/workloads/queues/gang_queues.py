@@ -8,11 +8,11 @@ from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Q
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
 
 
 class GangQueueReader(ABC):

@@ -18,10 +18,15 @@ from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Q
 from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.observing.kept_objects import Kept, Quantity
-from ganger.live.queues.gang_queues import GangQueueReader
-from ganger.live.read_kinds.gang_queues import KAI_LAST_EVICTION, KAI_LAST_START, KAI_POD_GROUP, KAI_QUEUE
+from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.kept.kept_objects import Kept, Quantity
+from ganger.domain.workloads.queues.gang_queues import GangQueueReader
+from ganger.domain.workloads.read_kinds.gang_queues import (
+    KAI_LAST_EVICTION,
+    KAI_LAST_START,
+    KAI_POD_GROUP,
+    KAI_QUEUE,
+)
 
 GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu")
 UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}

@@ -7,12 +7,12 @@ from ganger.domain.quota.gang_queues import GangQueues, summed
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.kai_shares import Shares, fair_shares
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.queues.kai import KAI_QUEUES, UNITS, counted
-from ganger.live.read_kinds.gang_queues import KAI_QUEUE
-from ganger.live.read_kinds.objects import is_kind_read
+from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.queues.kai import KAI_QUEUES, UNITS, counted
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
+from ganger.domain.workloads.read_kinds.objects import is_kind_read
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
 
 _NOT_READY: Final = frozenset(
     f"node.kubernetes.io/{each}"

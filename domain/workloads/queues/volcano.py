@@ -9,10 +9,10 @@ from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import PENDING, uses_capacity
 from ganger.domain.state.state import State
-from ganger.live.foreign.volcano import requests_among
-from ganger.live.observing.kept_objects import Kept, Quantity
-from ganger.live.queues.gang_queues import GangQueueReader
-from ganger.live.read_kinds.gang_queues import VOLCANO_POD_GROUP, VOLCANO_QUEUE
+from ganger.domain.workloads.foreign.volcano import requests_among
+from ganger.domain.workloads.kept.kept_objects import Kept, Quantity
+from ganger.domain.workloads.queues.gang_queues import GangQueueReader
+from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP, VOLCANO_QUEUE
 
 DEFAULT_QUEUE: Final = "default"
 

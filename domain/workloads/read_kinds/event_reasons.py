@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from ganger.live.reporters.kubelet import PULLED, PULLING, STARTED
+from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
 
 OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
 SUCCESSES: Final = frozenset({"ProvisioningSucceeded", PULLED, PULLING, "SuccessfulAttachVolume"})

@@ -9,7 +9,7 @@ from typing import Any, Final
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 
 _VOLCANO: Final = "scheduling.volcano.sh"
 _KAI: Final = "scheduling.run.ai"

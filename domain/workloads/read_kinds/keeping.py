@@ -17,10 +17,10 @@ from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.read_objects import MOST_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
-from ganger.live.observing.kept_objects import Kept, KeptOwner, Source, plain
-from ganger.live.observing.observed_manifests import check_name
-from ganger.live.read_kinds.declaration import ADMISSION_GATES, Fields, ReadKind, Value
-from ganger.live.read_kinds.pod_templates import template_fields
+from ganger.domain.workloads.kept.declaration import ADMISSION_GATES, Fields, ReadKind, Value
+from ganger.domain.workloads.kept.kept_objects import Kept, KeptOwner, Source, plain
+from ganger.domain.workloads.kept.observed_manifests import check_name
+from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 
 _DEEPEST: Final = 32
 _MOST_DIGITS: Final = 30

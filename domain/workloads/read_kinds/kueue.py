@@ -7,7 +7,14 @@ Of `status.fairSharing` only the presence is kept, which shows that fair sharing
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.read_kinds.declaration import CONDITIONS, REPLACED_SLICE, Fields, ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import (
+    CONDITIONS,
+    REPLACED_SLICE,
+    Fields,
+    ReadKind,
+    Value,
+    fields,
+)
 
 KUEUE_GROUP: Final = "kueue.x-k8s.io"
 KUEUE_VERSIONS: Final = ("v1beta2", "v1beta1")

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.declaration import ReadKind
+from ganger.domain.workloads.kept.declaration import ReadKind
 
 
 def object_of(state: State, kind: ReadKind, key: str) -> dict[str, Any] | None:

@@ -7,10 +7,10 @@ import msgspec
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.observing.kept_objects import KeptPod, Source
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
-from ganger.live.read_kinds.keeping import as_json, only
-from ganger.live.reporters.kubelet import HOOK, START_ERROR
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.kept.kept_objects import KeptPod, Source
+from ganger.domain.workloads.read_kinds.keeping import as_json, only
+from ganger.domain.workloads.reporters.kubelet import HOOK, START_ERROR
 
 _STATE: Final = fields(
     running=fields("startedAt"),

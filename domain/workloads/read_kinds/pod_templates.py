@@ -3,14 +3,19 @@
 from functools import cache
 from typing import Final
 
-from ganger.live.observing.kept_objects import COUNTED_ANNOTATIONS, KeptContainer, KeptPodSpec, KeptVolume
-from ganger.live.read_kinds.declaration import (
+from ganger.domain.workloads.kept.declaration import (
     SLICE_LAYERS,
     TOPOLOGY_ANNOTATIONS,
     Fields,
     Value,
     fields,
     fields_of,
+)
+from ganger.domain.workloads.kept.kept_objects import (
+    COUNTED_ANNOTATIONS,
+    KeptContainer,
+    KeptPodSpec,
+    KeptVolume,
 )
 
 _PROFILE: Final = fields("type", "localhostProfile")

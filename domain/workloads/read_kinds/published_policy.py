@@ -14,7 +14,7 @@ from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.declaration import ReadKind, fields
+from ganger.domain.workloads.kept.declaration import ReadKind, fields
 
 POLICY: Final = "ganger.dev/policy"
 LEASE_NAMESPACE: Final = "kube-system"

@@ -8,7 +8,7 @@ from typing import Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import named
-from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
+from ganger.domain.workloads.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
 
 _NAME: Final = "Cluster Autoscaler"
 _GROWS: Final = re.compile(r"\{(\S+) (\d+)->(\d+) \(max: \d+\)\}")

@@ -13,7 +13,7 @@ from pydantic import ValidationError
 from ganger.cli.agents.tools import Tools
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.queries.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import visible
 
 TOOLS: Final = ("why", "pending", "history", "quota", "whatif", "report")
 

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from ganger.queries.tables.unsafe_characters import escaped
+from ganger.tables.unsafe_characters import escaped
 
 Answer: TypeAlias = dict[str, Any]
 NextPage: TypeAlias = Callable[[list[Answer]], str]

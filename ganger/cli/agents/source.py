@@ -11,7 +11,7 @@ from ganger.cli.source.choose import Questions
 from ganger.cli.source.kept_open import KeptSource
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.live.advising.missing_rights import is_list
+from ganger.domain.workloads.read_scope import is_list
 from ganger.worker.clocks import wall_us
 
 

@@ -19,10 +19,10 @@ from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.job_names import hint_of_others, naming
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named
-from ganger.queries.report.summary import summary_of
-from ganger.queries.report.totals import ALL_GROUPINGS, GroupBy
-from ganger.replay.comparing.deleted_jobs import kind_to_delete
-from ganger.replay.comparing.unknown_kinds import is_kept_whole
+from ganger.report.summary import summary_of
+from ganger.report.totals import ALL_GROUPINGS, GroupBy
+from ganger.whatif.deleted_jobs import kind_to_delete
+from ganger.whatif.unknown_kinds import is_kept_whole
 
 MOST_KB: Final = 8
 _BYTES_PER_KB: Final = 900

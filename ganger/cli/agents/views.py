@@ -10,11 +10,11 @@ from ganger.cli.console import out_of_date
 from ganger.cli.text.whatif import admission_lines, summary_of, warnings_of
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log import events as ev
-from ganger.queries.overview_items import UnstartedJob
-from ganger.queries.quota.listing import QuotaQueue
-from ganger.queries.story.items import StoryItem
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.answer.headline import (
+from ganger.whatif.affected_jobs import JobDifference
+from ganger.whatif.start_gate import about_others
+from ganger.whatif.whatif import WhatIf
+from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.headline import (
     distinct_remedies,
     headline_of,
     is_in_doubt,
@@ -25,9 +25,9 @@ from ganger.queries.why.answer.headline import (
     what_was_not_tried,
     why_no_help,
 )
-from ganger.replay.comparing.affected_jobs import JobDifference
-from ganger.replay.comparing.start_gate import about_others
-from ganger.replay.comparing.whatif import WhatIf
+from ganger.why.overview_items import UnstartedJob
+from ganger.why.quota.listing import QuotaQueue
+from ganger.why.story.items import StoryItem
 
 Fields = dict[str, Any]
 

@@ -42,7 +42,7 @@ def command() -> None:
 @pass_settings
 def show(settings: Settings, output: str | None, at: str | None, server: str | None) -> None:
     """Print the current configuration. `set` accepts the output."""
-    from ganger.queries.tables.dumping import dump
+    from ganger.tables.dumping import dump
 
     sys.stdout.write(dump(_in_force(settings, at=at, server=server), output or "yaml"))
 

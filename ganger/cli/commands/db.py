@@ -132,7 +132,7 @@ def upgrade(settings: Settings) -> None:
 def _save_report_cache(store: "Store", name: str) -> None:
     """For readers that cannot write. It is a cache, so a failure is only a note."""
     from ganger.domain.errors import GangerError
-    from ganger.queries.report.projection import projection_of
+    from ganger.report.projection import projection_of
     from ganger.worker.clocks import SystemClock
     from ganger.worker.cluster import Cluster
 

@@ -8,7 +8,7 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
-from ganger.domain.explaining.difference import StateDifference
+from ganger.domain.describing.difference import StateDifference
 
 
 @click.command()
@@ -75,7 +75,7 @@ def _between_lists(
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
     from ganger.cli.observing import open_compared
-    from ganger.queries.past.diff import compare
+    from ganger.history.diff import compare
 
     with open_compared(ObservedCluster((since,)), running) as (cluster, first, second):
         return compare(cluster, first, second)
@@ -87,7 +87,7 @@ def _difference(settings: Settings, since: str, until: str | None, *, server: st
 
         return Client(server, settings.cluster).diff(since, until)
     from ganger.cli.source.choose import open_for_reading
-    from ganger.queries.past.diff import compare
+    from ganger.history.diff import compare
 
     with open_for_reading(settings) as cluster:
         first = moment_of(cluster, since, "--since/--from")

@@ -13,8 +13,8 @@ from ganger.cli.source.objects import Shown, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, selects
 from ganger.domain.kube.kinds import Kind, readable_kind_named
-from ganger.queries.lookup.find import found_in
-from ganger.queries.tables.printer_columns import Header
+from ganger.history.lookup.find import found_in
+from ganger.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[Shown, list[str]]]]
 """Objects and their cells, by kind and the headers of the table."""
@@ -92,7 +92,7 @@ def _names_one(targets: Sequence[NamedObject]) -> bool:
 
 
 def _print_manifests(found: Sequence[Shown], output: str, *, one: bool) -> None:
-    from ganger.queries.tables.dumping import dump
+    from ganger.tables.dumping import dump
 
     body = found[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(found)}
     sys.stdout.write(dump(body, output))

@@ -14,8 +14,8 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedName, AskedPeriod
 from ganger.domain.log.events import PAYLOADS
-from ganger.queries.past.history import Entry
-from ganger.queries.tables.unsafe_characters import escaped
+from ganger.history.history import Entry
+from ganger.tables.unsafe_characters import escaped
 
 
 @click.command()

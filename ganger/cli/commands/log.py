@@ -153,7 +153,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.cli.open_cluster import open_log
     from ganger.domain.kube.times import rfc3339
     from ganger.domain.kube.wording import so_many
-    from ganger.queries.times.written_times import AGE
+    from ganger.history.times.written_times import AGE
     from ganger.replay.exporting import retention
     from ganger.worker.clocks import SystemClock, earliest_now
     from ganger.worker.cluster import Cluster
@@ -181,8 +181,8 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
     """Import what was observed of a cluster. `paths` says where the content of each file is."""
     from ganger.cli.archives import name_of
     from ganger.cli.observing import has_log, missing_in, tell_what_was_read
-    from ganger.live.reading.files import Tally, opened_source
-    from ganger.live.reading.following import follow
+    from ganger.sources.reading.files import Tally, opened_source
+    from ganger.sources.reading.following import follow
     from ganger.worker.clocks import VirtualClock
 
     check_empty(settings)

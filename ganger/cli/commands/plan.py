@@ -22,16 +22,16 @@ from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
-    from ganger.replay.planning.goal import Goal
-    from ganger.replay.planning.load import Load
-    from ganger.replay.planning.plan import Plan, RunName, Unchanged
+    from ganger.plan.goal import Goal
+    from ganger.plan.load import Load
+    from ganger.plan.plan import Plan, RunName, Unchanged
 
 
 class _GoalText(click.ParamType):
     name = "FIGURE=TIME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "Goal":
-        from ganger.replay.planning.goal import FIGURES, Goal
+        from ganger.plan.goal import FIGURES, Goal
 
         figure, _, length = value.partition("=")
         nanos = nanoseconds_in(length, WITH_DAYS)
@@ -126,11 +126,11 @@ def command(
     still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
     """
     from ganger.cli.text.plan import render_plan
-    from ganger.replay.planning.executors import dask_cluster, processes
-    from ganger.replay.planning.load import without_misfits
-    from ganger.replay.planning.memory import within_free_memory
-    from ganger.replay.planning.node_pool import has_changed, nodes_at_most, pool_like, what_nodes_counts
-    from ganger.replay.planning.plan import Planner, RunName
+    from ganger.plan.executors import dask_cluster, processes
+    from ganger.plan.load import without_misfits
+    from ganger.plan.memory import within_free_memory
+    from ganger.plan.node_pool import has_changed, nodes_at_most, pool_like, what_nodes_counts
+    from ganger.plan.plan import Planner, RunName
 
     settings = _with_source(settings, trace, context, kubeconfig, {"--since": since, "--until": until})
     _refuse_together({"--dask": dask}, {"--workers": workers})
@@ -200,7 +200,7 @@ def _with_source(
 
 def _unchanged(load: "Load", own: "SchedulerConfigured | None", *, has_own_nodes: bool) -> "Unchanged | None":
     """What can be checked against the recorded waits. Only a store has its `own` configuration."""
-    from ganger.replay.planning.plan import Unchanged
+    from ganger.plan.plan import Unchanged
 
     if load.is_recorded and has_own_nodes:
         return Unchanged(load, own or config_of_policy(KUBE_SCHEDULER))
@@ -230,8 +230,8 @@ def _compared(
     policy, and the load's own queues if it has any, else the first set. `nodes` are its number of nodes,
     and whether they are as recorded.
     """
-    from ganger.replay.planning.plan import RunName
-    from ganger.replay.planning.queues.sets import own_queues, queue_sets
+    from ganger.plan.plan import RunName
+    from ganger.plan.queues.sets import own_queues, queue_sets
 
     own = own_queues(load)
     loads = queue_sets(load, queues or (own or "none",), note)
@@ -260,7 +260,7 @@ def _name_of(config: "SchedulerConfigured") -> str:
 def _with_nodes(
     load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "Goal | None"
 ) -> "Load":
-    from ganger.replay.planning.node_pool import with_nodes_like
+    from ganger.plan.node_pool import with_nodes_like
 
     if load.nodes and node is not None:
         raise CannotDo(
@@ -284,8 +284,8 @@ def _load(
 ) -> "tuple[Load, SchedulerConfigured | None]":
     """The load; for that of a store also the configuration by which it was scheduled."""
     from ganger.cli.source.choose import open_for_reading
-    from ganger.replay.planning.file_load import load_of_file
-    from ganger.replay.planning.recorded_load import config_of_store, load_of_store
+    from ganger.plan.file_load import load_of_file
+    from ganger.plan.recorded_load import config_of_store, load_of_store
     from ganger.store.errors import StoreMissing
 
     if trace is not None:
@@ -313,9 +313,9 @@ def _load(
 
 def _load_of_running(observed: ObservedCluster, opened: ExitStack) -> "Load":
     from ganger.cli.observing import sources_of
-    from ganger.live.advising.missing_rights import summed_up
-    from ganger.live.reading.files import Tally
-    from ganger.replay.planning.saved_load import load_of_listed
+    from ganger.domain.workloads.read_scope import summed_up
+    from ganger.plan.saved_load import load_of_listed
+    from ganger.sources.reading.files import Tally
 
     (source,) = sources_of(observed, (), opened, tally := Tally())
     load = load_of_listed(source, "the cluster")

@@ -10,7 +10,7 @@ from ganger.cli import options
 from ganger.cli.console import note, out_of_date, print_json
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
-from ganger.domain.explaining.queue_listing import QueuedEntity, QueueListing
+from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.queue import Lane
@@ -86,7 +86,7 @@ def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool)
 
         return Client(server, settings.cluster).queue(at=at, wide=wide)
     from ganger.cli.source.choose import open_for_reading
-    from ganger.queries.waiting.queue import queue_of
+    from ganger.why.waiting.queue import queue_of
 
     with open_for_reading(settings) as cluster:
         moment = moment_of(cluster, at)

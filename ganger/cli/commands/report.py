@@ -11,7 +11,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedPeriod
 from ganger.cli.text.report import render_report, report_csv
-from ganger.queries.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
+from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
 
 
 class _Grouping(click.Choice[str]):

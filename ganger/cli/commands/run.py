@@ -29,7 +29,7 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
 
 def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_time: bool) -> None:
     from ganger.cli.open_cluster import open_for_writing
-    from ganger.domain.explaining.queue_listing import list_queue
+    from ganger.domain.describing.queue_listing import list_queue
     from ganger.worker.clocks import SystemClock, VirtualClock
     from ganger.worker.loop import LIVE, UNHURRIED, Worker
     from ganger.worker.pool import FINAL, Pool

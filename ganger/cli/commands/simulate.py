@@ -39,8 +39,8 @@ def command(
     from ganger.cli.exported_logs import whole_cluster_or_none
     from ganger.cli.open_cluster import open_for_writing
     from ganger.cli.text.simulation import summary_lines
-    from ganger.replay.simulating.simulate import require_empty_cluster, simulate
-    from ganger.replay.simulating.traces import NAMESPACE, read_trace
+    from ganger.simulate.simulate import require_empty_cluster, simulate
+    from ganger.simulate.traces import NAMESPACE, read_trace
     from ganger.worker.clocks import VirtualClock
 
     read = read_trace(trace)

@@ -9,7 +9,7 @@ import click
 from ganger.cli.console import progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.keywords import Test, parse_keywords
-from ganger.replay.simulating.scenarios import Report, Scenario
+from ganger.simulate.scenarios import Report, Scenario
 
 
 def _parse_keywords(context: click.Context, parameter: click.Parameter, text: str | None) -> Test:
@@ -37,7 +37,7 @@ def command(paths: tuple[Path, ...], wanted: Test, verbose: bool, junit: Path | 
     Exit code 0: all passed; 1: some failed.
     """
     from ganger.cli.junit import write_junit
-    from ganger.replay.simulating.scenarios import find_scenarios
+    from ganger.simulate.scenarios import find_scenarios
 
     found = list(find_scenarios(paths))
     scenarios = [scenario for scenario in found if wanted(_searched(scenario))]
@@ -52,7 +52,7 @@ def command(paths: tuple[Path, ...], wanted: Test, verbose: bool, junit: Path | 
 
 
 def _run(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Report]:
-    from ganger.replay.simulating.scenarios import run_scenario
+    from ganger.simulate.scenarios import run_scenario
     from ganger.store.engine import open_store
 
     reports = []

@@ -12,7 +12,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.targets import parse_target
-from ganger.queries.past.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline
+from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline
 
 
 @click.command()
@@ -104,8 +104,8 @@ def _timeline(
         return Client(server, settings.cluster).timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.named_objects import find_object
     from ganger.cli.source.choose import open_for_reading
-    from ganger.queries.past.gpus_in_time import with_gpus
-    from ganger.queries.past.timeline import timeline
+    from ganger.history.timeline import timeline
+    from ganger.report.gpus_in_time import with_gpus
 
     with open_for_reading(settings) as cluster:
         first = moment_of(cluster, since, "--since/--from", may_precede=True)

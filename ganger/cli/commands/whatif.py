@@ -11,11 +11,11 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named
-from ganger.queries.times.moments import span_of
-from ganger.replay.comparing.deleted_jobs import kind_to_delete
-from ganger.replay.comparing.start_gate import all_start, without_guesses
-from ganger.replay.comparing.unknown_kinds import is_kept_whole
-from ganger.replay.comparing.whatif import DEADLINE_S
+from ganger.history.times.moments import span_of
+from ganger.whatif.deleted_jobs import kind_to_delete
+from ganger.whatif.start_gate import all_start, without_guesses
+from ganger.whatif.unknown_kinds import is_kept_whole
+from ganger.whatif.whatif import DEADLINE_S
 
 
 def _read_span(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:

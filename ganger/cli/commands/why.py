@@ -13,7 +13,7 @@ from ganger.cli.source.asked_kinds import read_for
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.kubectl_flags import RequestTimeout
 from ganger.cli.targets import AskedName, split_name
-from ganger.queries.why.answer.explanation import LEVELS, Explanation, at_level
+from ganger.why.answer.explanation import LEVELS, Explanation, at_level
 
 
 def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:

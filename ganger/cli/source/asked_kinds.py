@@ -20,7 +20,7 @@ def _with_full_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[
     kind = split_name(words).kind
     if kind is None or observed.files:
         return words
-    from ganger.live.api_server.opening import find_access, is_unknown_word, spelt_out
+    from ganger.sources.api_server.opening import find_access, is_unknown_word, spelt_out
 
     if not is_unknown_word(kind):
         return words

@@ -9,13 +9,13 @@ from ganger.cli.files import Manifests, naming_the_place
 from ganger.cli.named_objects import existing
 from ganger.cli.targets import NamedObject
 from ganger.domain.kube.kinds import KINDS, known_kind
-from ganger.queries.why.trial.read_edits import declared_for
-from ganger.replay.comparing.applying import apply_any
-from ganger.replay.comparing.deleted_jobs import delete_any
-from ganger.replay.comparing.node_changes import NodeChanges, NodesLike
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
-from ganger.replay.comparing.unknown_kinds import is_unknown_job, unknown_jobs
-from ganger.replay.comparing.whatif import DEADLINE_S, as_wanted
+from ganger.whatif.applying import apply_any
+from ganger.whatif.deleted_jobs import delete_any
+from ganger.whatif.node_changes import NodeChanges, NodesLike
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.unknown_kinds import is_unknown_job, unknown_jobs
+from ganger.whatif.whatif import DEADLINE_S, as_wanted
+from ganger.why.trial.read_edits import declared_for
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

@@ -18,26 +18,26 @@ from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.cli.source.server_credentials import CA_FILE, TOKEN, token_headers, trusted_authority
-from ganger.domain.explaining.difference import StateDifference
-from ganger.domain.explaining.queue_listing import QueueListing
+from ganger.domain.describing.difference import StateDifference
+from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.locations import shown
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import CURRENT
-from ganger.live.api_server.proxies import proxy_for
-from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
-from ganger.live.http_client.urls import parse_url
-from ganger.queries.overview_items import UnstartedJobs
-from ganger.queries.past.history import Entry, entries
-from ganger.queries.past.timeline import Timeline
-from ganger.queries.quota.listing import QuotaListing
-from ganger.queries.report.totals import Report
-from ganger.queries.story.items import StoryItem, StoryPage
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.replay.comparing.whatif import WhatIf
+from ganger.history.history import Entry, entries
+from ganger.history.timeline import Timeline
+from ganger.report.totals import Report
+from ganger.sources.api_server.proxies import proxy_for
+from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
+from ganger.sources.http_client.urls import parse_url
 from ganger.store.chain import StoredEvent
+from ganger.whatif.whatif import WhatIf
+from ganger.why.answer.explanation import Explanation
+from ganger.why.overview_items import UnstartedJobs
+from ganger.why.quota.listing import QuotaListing
+from ganger.why.story.items import StoryItem, StoryPage
 
 TIMEOUT_S = 60
 PATIENCE_S = 60

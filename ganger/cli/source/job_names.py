@@ -13,8 +13,8 @@ from ganger.cli.targets import AskedName, split_name
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.kube.kinds import known_kind
-from ganger.live.jobs.owners import kind_word
-from ganger.queries.lookup.made_by import is_workload
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.history.lookup.made_by import is_workload
 
 _CANDIDATES: Final = 10
 

@@ -9,7 +9,7 @@ from typing import Any, Final
 import click
 
 from ganger.cli.settings import ObservedCluster, Settings
-from ganger.live.api_server.overrides import Overrides
+from ganger.sources.api_server.overrides import Overrides
 
 _INSECURE: Final = "--insecure-skip-tls-verify"
 

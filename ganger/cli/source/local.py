@@ -6,15 +6,15 @@ from ganger.cli.named_objects import find_object
 from ganger.cli.options import is_given
 from ganger.cli.source.objects import Shown
 from ganger.cli.targets import NamedObject, names_one, parse_named
-from ganger.domain.explaining.kube_events import KubeEvent
+from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found
-from ganger.queries.lookup.find import missing
-from ganger.queries.past.history import Entry, history
-from ganger.queries.past.kube_events import as_core, events_about, recent_events
-from ganger.queries.tables.printer_columns import Table, table_of
-from ganger.queries.tables.status_words import key_of
-from ganger.queries.tables.table_facts import Facts, facts_in
-from ganger.queries.times.moments import Moment
+from ganger.history.history import Entry, history
+from ganger.history.kube_events import as_core, events_about, recent_events
+from ganger.history.lookup.find import missing
+from ganger.history.times.moments import Moment
+from ganger.tables.printer_columns import Table, table_of
+from ganger.tables.status_words import key_of
+from ganger.tables.table_facts import Facts, facts_in
 from ganger.worker.cluster import Cluster
 
 

@@ -12,15 +12,15 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.cli.source.changes import Simulation
-    from ganger.queries.overview_items import UnstartedJobs
-    from ganger.queries.past.history import Entry
-    from ganger.queries.past.log_pages import LogPage
-    from ganger.queries.quota.listing import QuotaListing
-    from ganger.queries.report.totals import GroupBy, Report
-    from ganger.queries.story.excerpt import Excerpt
-    from ganger.queries.story.items import StoryPage
-    from ganger.queries.why.answer.explanation import Explanation
-    from ganger.replay.comparing.whatif import WhatIf
+    from ganger.history.history import Entry
+    from ganger.history.log_pages import LogPage
+    from ganger.report.totals import GroupBy, Report
+    from ganger.whatif.whatif import WhatIf
+    from ganger.why.answer.explanation import Explanation
+    from ganger.why.overview_items import UnstartedJobs
+    from ganger.why.quota.listing import QuotaListing
+    from ganger.why.story.excerpt import Excerpt
+    from ganger.why.story.items import StoryPage
 
 
 class LocalQuestions:
@@ -33,8 +33,8 @@ class LocalQuestions:
         self, target: AskedName, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
         """The answer, and whether it is about a job."""
-        from ganger.queries.past.gaps import naming_gaps
-        from ganger.queries.why.question import until, why, why_job
+        from ganger.history.gaps import naming_gaps
+        from ganger.why.question import until, why, why_job
 
         cluster = self.cluster
         position, now = moment_of(cluster, at) or (None, None)
@@ -47,13 +47,13 @@ class LocalQuestions:
 
     def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
         """The jobs that have not started, in `namespace` or in all."""
-        from ganger.queries.overview import overview_at
+        from ganger.why.overview import overview_at
 
         return overview_at(self.cluster, moment_of(self.cluster, at), namespace)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """The tree of queues, or the part around `queue`."""
-        from ganger.queries.quota.tree import part_of, quota_of
+        from ganger.why.quota.tree import part_of, quota_of
 
         cluster = self.cluster
         if (moment := moment_of(cluster, at)) is None:
@@ -64,8 +64,8 @@ class LocalQuestions:
 
     def report(self, period: AskedPeriod, *, by: "GroupBy", namespace: str | None) -> "Report":
         """GPU-hours and waits of the jobs in `namespace`, or of all jobs."""
-        from ganger.queries.report.projection import projection_of
-        from ganger.queries.report.report import report_of
+        from ganger.report.projection import projection_of
+        from ganger.report.report import report_of
 
         cluster = self.cluster
         since, until = time_of(cluster, period.since, "--since"), time_of(cluster, period.until, "--until")
@@ -80,7 +80,7 @@ class LocalQuestions:
 
     def events(self, target: AskedName, period: AskedPeriod, types: Sequence[str] = ()) -> "LogPage":
         """The history as the log has it; with `types`, only the events of those."""
-        from ganger.queries.past.log_pages import page_of
+        from ganger.history.log_pages import page_of
 
         found = self._excerpt(target, period).events()
         return page_of(each for each in found if not types or each.type in types)
@@ -96,15 +96,15 @@ class LocalQuestions:
         before: int | None = None,
     ) -> "StoryPage":
         """At most `limit` items, of those `before` a position."""
-        from ganger.queries.story.story import story_of
+        from ganger.why.story.story import story_of
 
         excerpt = self._excerpt(target, period)
         return story_of(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
     def whatif(self, asked: "Simulation") -> "WhatIf":
         """Only `asked.save` writes to the store."""
-        from ganger.queries.times.moments import span_of
-        from ganger.replay.comparing.whatif import whatif
+        from ganger.history.times.moments import span_of
+        from ganger.whatif.whatif import whatif
 
         return whatif(
             self.cluster,
@@ -119,8 +119,8 @@ class LocalQuestions:
         )
 
     def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":
-        from ganger.queries.lookup.find import missing
-        from ganger.queries.story.excerpt import Edge, Excerpt
+        from ganger.history.lookup.find import missing
+        from ganger.why.story.excerpt import Edge, Excerpt
 
         cluster = self.cluster
         since = moment_of(cluster, period.since, "--since", may_precede=True)
@@ -141,6 +141,6 @@ class LocalQuestions:
         ref = Ref.of(f"{found[0].name}/{found[1]}")
         if job is None or job.kind is None:
             return ref
-        from ganger.queries.story.job_subjects import job_behind
+        from ganger.why.story.job_subjects import job_behind
 
         return job_behind(self.cluster, ref, job.kind, job.name.lower())

@@ -13,10 +13,10 @@ from ganger.domain.kube.quantities import milli, whole
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.versions.alpha_groups import as_current
-from ganger.queries.past.history import Entry
-from ganger.queries.tables.printer_columns import Header, Table
-from ganger.queries.tables.status_words import key_of
-from ganger.queries.tables.table_facts import Facts, group_facts, has_facts
+from ganger.history.history import Entry
+from ganger.tables.printer_columns import Header, Table
+from ganger.tables.status_words import key_of
+from ganger.tables.table_facts import Facts, group_facts, has_facts
 
 _DECIDED = ("PodScheduled", "PodGroupInitiallyScheduled", "CompositePodGroupInitiallyScheduled")
 """Conditions that ganger writes."""

@@ -9,7 +9,7 @@ from ganger.cli.console import progress
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.source.client import Client
 from ganger.cli.targets import AskedPeriod
-from ganger.live.http_client.transport import NoAnswer
+from ganger.sources.http_client.transport import NoAnswer
 from ganger.store.chain import EMPTY_HEAD, Head
 from ganger.store.errors import BadArchive
 from ganger.store.files.archive import CHUNK, parse_header, read_archive

@@ -8,11 +8,11 @@ from ganger.cli.named_objects import job_in
 from ganger.cli.source.client import Client
 from ganger.cli.targets import AskedName, AskedPeriod, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
-from ganger.queries.past.history import Entry
-from ganger.queries.report.totals import GroupBy, Report
-from ganger.queries.story.items import StoryPage
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.replay.comparing.whatif import WhatIf
+from ganger.history.history import Entry
+from ganger.report.totals import GroupBy, Report
+from ganger.whatif.whatif import WhatIf
+from ganger.why.answer.explanation import Explanation
+from ganger.why.story.items import StoryPage
 
 if TYPE_CHECKING:
     from ganger.cli.source.changes import Simulation

@@ -11,7 +11,7 @@ from urllib.parse import SplitResult
 from ganger.cli.console import warn
 from ganger.cli.errors import CannotDo
 from ganger.domain.kube.locations import shown
-from ganger.live.http_client.urls import is_this_machine
+from ganger.sources.http_client.urls import is_this_machine
 
 TOKEN: Final = "GANGER_TOKEN"
 CA_FILE: Final = "GANGER_CA_FILE"

@@ -10,7 +10,7 @@ from click.core import ParameterSource
 
 from ganger.cli.settings import Settings
 from ganger.domain.kube.locations import shown
-from ganger.live.api_server.overrides import NO_OVERRIDES
+from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 _OPTIONS: Final = {
     name: click.Option([f"--{name}"], metavar=metavar, multiple=True, help=text)

@@ -8,11 +8,11 @@ from ganger.cli.source.objects import Shown, labels_of
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, quantity_of
-from ganger.queries.past.history import Entry
-from ganger.queries.tables.claim_words import claims_of
-from ganger.queries.tables.dumping import dump
-from ganger.queries.tables.printer_columns import allocatable_of
-from ganger.queries.tables.status_words import (
+from ganger.history.history import Entry
+from ganger.tables.claim_words import claims_of
+from ganger.tables.dumping import dump
+from ganger.tables.printer_columns import allocatable_of
+from ganger.tables.status_words import (
     first_seen,
     group_of,
     key_of,
@@ -22,7 +22,7 @@ from ganger.queries.tables.status_words import (
     policy_of,
     taints_of,
 )
-from ganger.queries.tables.table_facts import Facts
+from ganger.tables.table_facts import Facts
 
 Fact = tuple[str, str]
 """A label and its text, which may have several lines."""

@@ -8,8 +8,8 @@ from rich.text import Text
 from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
 from ganger.cli.text.tables import add_table
-from ganger.domain.explaining.difference import FieldChange, ObjectChange, QueueChange, StateDifference
-from ganger.domain.explaining.figures import LogMoment
+from ganger.domain.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
+from ganger.domain.describing.figures import LogMoment
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import in_seconds, parse_rfc3339
 from ganger.domain.kube.wording import so_many

@@ -8,8 +8,8 @@ from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing
 from ganger.domain.kube.times import in_seconds
-from ganger.queries.past.history import Entry
-from ganger.queries.story.items import StoryPage
+from ganger.history.history import Entry
+from ganger.why.story.items import StoryPage
 
 
 def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Screen = PIPE) -> Text:

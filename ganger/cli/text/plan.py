@@ -15,12 +15,12 @@ from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.durations import go_duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.replay.planning.goal import Goal
-from ganger.replay.planning.job_sets import GoalRun
-from ganger.replay.planning.plan import Plan, Recorded, RunName, name_of
-from ganger.replay.planning.run import Run
-from ganger.replay.planning.verdict import Enough
-from ganger.replay.planning.waits import GroupWaits
+from ganger.plan.goal import Goal
+from ganger.plan.job_sets import GoalRun
+from ganger.plan.plan import Plan, Recorded, RunName, name_of
+from ganger.plan.run import Run
+from ganger.plan.verdict import Enough
+from ganger.plan.waits import GroupWaits
 
 _WAITS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
 _SPARE: Final = ("GPU-WEIGHTED", "PREEMPTIONS", "JOBS", "GPU USE", "LONGEST", "P95", "MEAN")

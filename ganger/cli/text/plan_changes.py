@@ -5,9 +5,9 @@ from typing import Final
 
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.replay.planning.queues.sets import RECORDED
-from ganger.replay.planning.run import Run
-from ganger.replay.planning.waits import GroupWaits
+from ganger.plan.queues.sets import RECORDED
+from ganger.plan.run import Run
+from ganger.plan.waits import GroupWaits
 
 _SHOWN: Final = 3
 _SAME_SHARE: Final = 0.05

@@ -8,9 +8,9 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing, filled
-from ganger.domain.explaining.figures import title
+from ganger.domain.describing.figures import title
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.queries.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
+from ganger.why.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
 
 _FIGURES: Final = ("NAME", "FLAVOR", "RESOURCE", "QUOTA", "LIMIT", "USED", "BORROWED", "LENT", "WAITING")
 _SHARE: Final = "FAIR SHARE"

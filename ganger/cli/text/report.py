@@ -14,8 +14,8 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing, filled
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import gpu_figure
-from ganger.queries.report.summary import percent, readable_hours, summary_of
-from ganger.queries.report.totals import GroupBy, Report, ReportGroup, columns_of, label_in
+from ganger.report.summary import percent, readable_hours, summary_of
+from ganger.report.totals import GroupBy, Report, ReportGroup, columns_of, label_in
 
 _WAITS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
 _PARTS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")

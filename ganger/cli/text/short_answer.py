@@ -13,8 +13,8 @@ from ganger.cli.text.lines import LABEL, Command, TextLines, shortened, wrapped
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.long_messages import cut_message
-from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
-from ganger.queries.why.answer.headline import (
+from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
+from ganger.why.answer.headline import (
     caveat_of,
     headline_of,
     other_findings,
@@ -25,7 +25,7 @@ from ganger.queries.why.answer.headline import (
     what_was_not_tried,
     why_no_help,
 )
-from ganger.queries.why.answer.wait_lines import lasting
+from ganger.why.answer.wait_lines import lasting
 
 
 class Room(NamedTuple):

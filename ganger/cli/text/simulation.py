@@ -2,7 +2,7 @@
 
 from ganger.cli.console import align
 from ganger.domain.kube.ages import duration
-from ganger.replay.simulating.simulate import SimulationSummary
+from ganger.simulate.simulate import SimulationSummary
 
 
 def summary_lines(summary: SimulationSummary) -> list[str]:

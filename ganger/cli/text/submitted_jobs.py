@@ -8,8 +8,8 @@ from typing import Final
 from ganger.cli.text.lines import Cell, TextLines
 from ganger.cli.text.short_answer import remedy_lines
 from ganger.domain.findings.finding import Effect
-from ganger.queries.why.answer.headline import caveat_of, distinct_remedies
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.why.answer.headline import caveat_of, distinct_remedies
 
 _MOST_REMEDIES: Final = 3
 

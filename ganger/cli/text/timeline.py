@@ -11,8 +11,8 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
 from ganger.domain.kube.wording import gpu_figure, so_many
-from ganger.queries.past.holding import SCHEDULED, AttemptInTime, NodesHeld
-from ganger.queries.past.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
+from ganger.history.holding import SCHEDULED, AttemptInTime, NodesHeld
+from ganger.history.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
 _MOST_MOMENTS: Final = 65
 """The most moments that a chart shows, one a column."""

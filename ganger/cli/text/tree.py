@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
 from ganger.cli.text.tables import add_table
-from ganger.domain.explaining.figures import TreeNode
+from ganger.domain.describing.figures import TreeNode
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP
 

@@ -6,27 +6,27 @@ from collections.abc import Iterator, Mapping, Sequence
 from msgspec.structs import replace
 from rich.text import Text
 
+from ganger.advising.unread_kinds import how_to_read
 from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
 from ganger.cli.text.submitted_jobs import add_submitted, verdict_of_all
 from ganger.cli.text.tables import add_table
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.live.advising.unread_kinds import how_to_read
-from ganger.replay.comparing.admissions import WorkloadOutcome
-from ganger.replay.comparing.affected_jobs import JobDifference, OutcomeDifference
-from ganger.replay.comparing.drain import DrainOutcome
-from ganger.replay.comparing.gangs_below_minimum import BelowMinimum
-from ganger.replay.comparing.held_gangs import HeldOutcome
-from ganger.replay.comparing.start_gate import about_others, admission_of
-from ganger.replay.comparing.submitted_jobs import SubmittedJob
-from ganger.replay.comparing.taint_evictions import TaintEviction
-from ganger.replay.comparing.whatif import ComparedWithLog, WhatIf
-from ganger.replay.forking.outcomes import CANNOT_TELL, EntityOutcome
+from ganger.whatif.admissions import WorkloadOutcome
+from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
+from ganger.whatif.drain import DrainOutcome
+from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
+from ganger.whatif.gangs_below_minimum import BelowMinimum
+from ganger.whatif.held_gangs import HeldOutcome
+from ganger.whatif.start_gate import about_others, admission_of
+from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.taint_evictions import TaintEviction
+from ganger.whatif.whatif import ComparedWithLog, WhatIf
 
 NO_JOB = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 

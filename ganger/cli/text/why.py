@@ -17,7 +17,7 @@ from ganger.cli.text.short_answer import (
 from ganger.cli.text.tables import add_table
 from ganger.cli.text.tree import add_tree
 from ganger.cli.text.why_levels import add_look, add_placements, add_preemption
-from ganger.domain.explaining.figures import (
+from ganger.domain.describing.figures import (
     Attempt,
     Eviction,
     Figures,
@@ -31,9 +31,9 @@ from ganger.domain.explaining.figures import (
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.answer.headline import headline_of, is_in_doubt, pod_counts, quotes_of
-from ganger.queries.why.answer.wait_lines import (
+from ganger.why.answer.explanation import Explanation
+from ganger.why.answer.headline import headline_of, is_in_doubt, pod_counts, quotes_of
+from ganger.why.answer.wait_lines import (
     holder_lines,
     moment_in_words,
     overtakers_line,

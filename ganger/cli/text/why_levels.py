@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
 from ganger.cli.text.tables import add_table
-from ganger.domain.explaining.figures import (
+from ganger.domain.describing.figures import (
     AlikeNodes,
     EvictedUnit,
     FreeRange,

@@ -14,8 +14,8 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved, PodAdded, PodBo
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
-from ganger.queries.past.history import ends_pod
-from ganger.queries.past.lives import events_below
+from ganger.history.history import ends_pod
+from ganger.history.lives import events_below
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster

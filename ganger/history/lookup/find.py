@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found
 from ganger.domain.kube.versions.alpha_groups import V1ALPHA1
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.state import State
-from ganger.queries.past.history import history
+from ganger.history.history import history
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import all_visible
 

@@ -3,9 +3,9 @@
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.ownership import namespaces_in, ownership_in, records_in
-from ganger.live.jobs.viewing import root_of
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in, records_in
+from ganger.domain.workloads.jobs.viewing import root_of
 from ganger.worker.cluster import Cluster
 
 

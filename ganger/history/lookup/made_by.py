@@ -9,11 +9,11 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import KIND_WORDS, Maker, kind_word
-from ganger.live.jobs.viewing import root_of
-from ganger.queries.lookup.deleted import DeletedObject, deleted_like
-from ganger.queries.lookup.find import FoundObject, ambiguous, found_in
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owners import KIND_WORDS, Maker, kind_word
+from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.history.lookup.deleted import DeletedObject, deleted_like
+from ganger.history.lookup.find import FoundObject, ambiguous, found_in
 from ganger.worker.cluster import Cluster
 
 _MOST_DELETED_PODS: Final = 100

@@ -8,23 +8,23 @@ from difflib import get_close_matches
 from itertools import islice
 from typing import TypeAlias
 
+from ganger.advising.unread_kinds import refused_kind, rule_for
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_kinds import refused_kind, rule_for
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import kind_word
-from ganger.live.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.objects import is_kind_read
-from ganger.live.reading.other_kinds import job_kinds_in
-from ganger.queries.lookup.deleted import NEWEST
-from ganger.queries.lookup.find import MOST_LISTED, FoundObject, found_in, listed_jobs
-from ganger.queries.lookup.jobs import job_of
-from ganger.queries.lookup.made_by import is_workload, made_by
-from ganger.queries.lookup.named_like import named_like
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.other_kinds import job_kinds_in
+from ganger.domain.workloads.read_kinds.objects import is_kind_read
+from ganger.history.lookup.deleted import NEWEST
+from ganger.history.lookup.find import MOST_LISTED, FoundObject, found_in, listed_jobs
+from ganger.history.lookup.jobs import job_of
+from ganger.history.lookup.made_by import is_workload, made_by
+from ganger.history.lookup.named_like import named_like
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

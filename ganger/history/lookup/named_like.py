@@ -12,11 +12,11 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import Maker
-from ganger.live.jobs.ownership import namespaces_in, ownership_in
-from ganger.queries.lookup.deleted import DeletedObject, deleted_like
-from ganger.queries.lookup.find import (
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
+from ganger.history.lookup.deleted import DeletedObject, deleted_like
+from ganger.history.lookup.find import (
     MOST_LISTED,
     FoundObject,
     ambiguous,
@@ -24,7 +24,7 @@ from ganger.queries.lookup.find import (
     listed_jobs,
     listed_objects,
 )
-from ganger.queries.lookup.made_by import as_gangs, deleted_gangs
+from ganger.history.lookup.made_by import as_gangs, deleted_gangs
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import all_visible, record_of
 

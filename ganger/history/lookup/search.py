@@ -10,11 +10,11 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_
 from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import kind_word
-from ganger.live.jobs.ownership import namespaces_in, ownership_in
-from ganger.queries.lookup.find import FoundObject, groups_above
-from ganger.queries.lookup.made_by import is_workload, owned_like
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
+from ganger.history.lookup.find import FoundObject, groups_above
+from ganger.history.lookup.made_by import is_workload, owned_like
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from ganger.domain.errors import Expired
 from ganger.domain.kube.durations import WITH_DAYS, nanoseconds_in
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, without_zeros
-from ganger.queries.times.written_times import AGE, UNIT_S, local_time
+from ganger.history.times.written_times import AGE, UNIT_S, local_time
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from ganger.domain.quota.objects import KueueWorkload
-from ganger.replay.planning.load import Job, Load
-from ganger.replay.planning.queues.jobs import QueuedJobs
-from ganger.replay.planning.queues.kueue import SimulatedKueue
+from ganger.plan.load import Job, Load
+from ganger.plan.queues.jobs import QueuedJobs
+from ganger.plan.queues.kueue import SimulatedKueue
 
 
 class Admissions:

@@ -15,10 +15,10 @@ from ganger.domain.admission import faults
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU
 from ganger.domain.quota.tree import QuotaTree
-from ganger.replay.planning.load import Job, Load
-from ganger.replay.planning.queues.jobs import QueuedJobs
-from ganger.replay.planning.queues.kueue_rules import faults_against
-from ganger.replay.planning.queues.objects import route
+from ganger.plan.load import Job, Load
+from ganger.plan.queues.jobs import QueuedJobs
+from ganger.plan.queues.kueue_rules import faults_against
+from ganger.plan.queues.objects import route
 
 _IGNORE_UNDECLARED: Final = "IgnoreUndeclared"
 _TRANSFORMATION: Final = {

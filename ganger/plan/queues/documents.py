@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from ganger.domain.admission.api_types.go_types import as_plain
 from ganger.domain.admission.documents import Document, read_documents
 from ganger.domain.errors import BadRequest
-from ganger.live.read_kinds.kueue import KUEUE_GROUP
-from ganger.replay.planning.load import CannotPlan
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP
+from ganger.plan.load import CannotPlan
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
 _OF_A_QUEUE: Final = re.compile(rf"""apiVersion["']?:\s*["']?(config\.)?{re.escape(KUEUE_GROUP)}/""".encode())

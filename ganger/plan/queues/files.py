@@ -11,15 +11,15 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.documents import Document
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.log.envelope import canonical
-from ganger.live.jobs.manifests import Section
-from ganger.live.queues.kueue import queues
-from ganger.live.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
-from ganger.replay.planning.load import CannotPlan, Load, QueueChange
-from ganger.replay.planning.queues.configuration import Configuration
-from ganger.replay.planning.queues.documents import QueueDocuments
-from ganger.replay.planning.queues.flavor_nodes import stranded_job
-from ganger.replay.planning.queues.kueue_rules import rule_faults, schema_faults
-from ganger.replay.planning.queues.limits import never_admitted
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.queues.kueue import queues
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
+from ganger.plan.load import CannotPlan, Load, QueueChange
+from ganger.plan.queues.configuration import Configuration
+from ganger.plan.queues.documents import QueueDocuments
+from ganger.plan.queues.flavor_nodes import stranded_job
+from ganger.plan.queues.kueue_rules import rule_faults, schema_faults
+from ganger.plan.queues.limits import never_admitted
 
 _READERS: Final = {
     "ClusterQueue": queues.read_cluster_queue,

@@ -9,9 +9,9 @@ from ganger.domain.kube.wording import named
 from ganger.domain.log.envelope import canonical
 from ganger.domain.quota.objects import QuotaObjects
 from ganger.domain.quota.tree import QuotaTree
-from ganger.replay.planning.load import Load, QueueChange
-from ganger.replay.planning.queues.jobs import QueuedJobs
-from ganger.replay.planning.queues.objects import objects_over_time, route
+from ganger.plan.load import Load, QueueChange
+from ganger.plan.queues.jobs import QueuedJobs
+from ganger.plan.queues.objects import objects_over_time, route
 
 
 def on_made_nodes(load: Load) -> Load:

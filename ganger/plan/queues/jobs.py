@@ -12,10 +12,10 @@ from ganger.domain.kube.taints import number_in
 from ganger.domain.log.envelope import canonical
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.jobs.manifests import Section
-from ganger.live.queues.kueue.workloads import pod_set_of
-from ganger.replay.planning.load import Job, Load, Pods
-from ganger.replay.planning.queues.objects import NO_NAMESPACE, objects_over_time
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.queues.kueue.workloads import pod_set_of
+from ganger.plan.load import Job, Load, Pods
+from ganger.plan.queues.objects import NO_NAMESPACE, objects_over_time
 
 _POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
 _REPLICAS_LABEL: Final = "jobset.sigs.k8s.io/replicatedjob-replicas"

@@ -33,8 +33,8 @@ from ganger.domain.quota.objects import (
 from ganger.domain.quota.settle import MOST_EVICTIONS
 from ganger.domain.quota.stops import eviction_due
 from ganger.domain.quota.tree import QuotaTree
-from ganger.replay.planning.load import Delays
-from ganger.replay.planning.queues.objects import route
+from ganger.plan.load import Delays
+from ganger.plan.queues.objects import route
 
 
 class Order(NamedTuple):

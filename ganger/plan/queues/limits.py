@@ -11,9 +11,9 @@ from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import queue_stops, route_stops
 from ganger.domain.quota.tree import QuotaTree
-from ganger.replay.planning.load import Load
-from ganger.replay.planning.queues.jobs import QueuedJobs
-from ganger.replay.planning.queues.objects import objects_over_time, route
+from ganger.plan.load import Load
+from ganger.plan.queues.jobs import QueuedJobs
+from ganger.plan.queues.objects import objects_over_time, route
 
 _PODS_READY = (
     "Kueue's waitForPodsReady (a job whose Pods wait for nodes keeps its quota, also after 30 minutes)"

@@ -10,9 +10,9 @@ from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import queue_of, queue_stops, route_stops
 from ganger.domain.quota.tree import QuotaTree
-from ganger.live.jobs.manifests import Section
-from ganger.live.queues.kueue import queues
-from ganger.replay.planning.load import CannotPlan, Load
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.queues.kueue import queues
+from ganger.plan.load import CannotPlan, Load
 
 NO_NAMESPACE: Final = ""
 """That of a Workload whose `queue` names a ClusterQueue, not a LocalQueue."""

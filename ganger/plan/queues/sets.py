@@ -7,11 +7,11 @@ from pathlib import Path
 from typing import Final
 
 from ganger.domain.kube.wording import named, so_many
-from ganger.replay.planning.load import Load
-from ganger.replay.planning.queues.files import with_queues, without_queues
-from ganger.replay.planning.queues.flavor_nodes import flavor_notes, on_made_nodes
-from ganger.replay.planning.queues.limits import never_admitted
-from ganger.replay.planning.queues.objects import objects_over_time
+from ganger.plan.load import Load
+from ganger.plan.queues.files import with_queues, without_queues
+from ganger.plan.queues.flavor_nodes import flavor_notes, on_made_nodes
+from ganger.plan.queues.limits import never_admitted
+from ganger.plan.queues.objects import objects_over_time
 
 RECORDED: Final = "recorded"
 _NONE: Final = "none"

@@ -9,7 +9,7 @@ from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Final
 
-from ganger.domain.explaining.explain import attempt_at
+from ganger.advising.scheduler_verdicts import names_no_cause
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
@@ -18,12 +18,12 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import names_no_cause
-from ganger.live.recording.logged_gaps import gaps_by_kind
-from ganger.queries.past.history import BOUND, NODE_DECIDED, attempt_of, newest_of
+from ganger.history.history import BOUND, NODE_DECIDED, attempt_of, newest_of
+from ganger.record.logged_gaps import gaps_by_kind
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import Head
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_beginning
+from ganger.why.explaining.explain import attempt_at
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 

@@ -12,12 +12,14 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import BinaryIO
 
+from ganger.advising.logged_advice import advice_in
 from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import Envelope, decode_line, encode_line
 from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
 from ganger.domain.log.hash_chain import chain
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
 from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.observing.redacting import ReadRedactor
 from ganger.domain.redaction.claims import derived_names, gpu_classes, selector_words
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, not_carried, rebuilt_state
@@ -25,11 +27,9 @@ from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_te
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.live.advising.logged_advice import advice_in
-from ganger.live.read_kinds.redacting import ReadRedactor
 from ganger.replay.repeating.advise_again import AdviceAgain
 from ganger.replay.repeating.decide_again import DecisionsAgain, read_attempt
-from ganger.replay.simulating.simulate import ACTOR as TRACE
+from ganger.simulate.simulate import ACTOR as TRACE
 from ganger.store.beginnings import Beginning, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
 from ganger.store.files.archive import event_row, header_line, start_rows

@@ -13,8 +13,6 @@ from msgspec import UNSET
 
 from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.errors import CorruptLog, Refused
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log.envelope import Envelope, decode_line
@@ -43,16 +41,18 @@ from ganger.domain.log.events import (
     subjects,
 )
 from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.observing.checking import check_read_object
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.checking import check_read_object
-from ganger.queries.past.history import attempt_in
+from ganger.history.history import attempt_in
 from ganger.replay.repeating.decide_again import read_attempt
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
+from ganger.why.explaining.explain import explain
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.cluster import manifest_in
 from ganger.worker.object_views import Record, as_shown, record_of, records_of
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from itertools import dropwhile
 
-from ganger.domain.explaining.waiting.advice import advice_again
+from ganger.domain.describing.advice import advice_again
 from ganger.domain.log.events import Advised
 from ganger.domain.state.state import State
 

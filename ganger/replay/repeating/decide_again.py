@@ -8,7 +8,7 @@ from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import as_made_by, decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
-from ganger.queries.past.history import attempt_of
+from ganger.history.history import attempt_of
 from ganger.store.chain import StoredEvent
 
 

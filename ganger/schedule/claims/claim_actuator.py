@@ -23,18 +23,18 @@ from ganger.domain.state.objects import Pod, PodStage, StoredObject
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, not_ready
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.claims import writes
-from ganger.live.scheduling.claims.needs import (
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.claims import writes
+from ganger.schedule.claims.needs import (
     Target,
     cannot_carry_out,
     contested_devices,
     is_made_up,
     targets_of,
 )
-from ganger.live.scheduling.claims.readiness import ClaimsAwaited, ClaimsReady, ClaimsRefused, Readiness
-from ganger.live.scheduling.pod_requests import LONGEST_PAUSE_US
-from ganger.live.scheduling.requests import ServerAnswer
+from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsReady, ClaimsRefused, Readiness
+from ganger.schedule.pod_requests import LONGEST_PAUSE_US
+from ganger.schedule.requests import ServerAnswer
 
 PAUSE_US: Final = SECOND // 2
 """After a conflict or a lost answer. It doubles with each further failure."""

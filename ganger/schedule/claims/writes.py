@@ -29,7 +29,7 @@ from ganger.domain.volumes.facts import (
     VolumeClaimFacts,
     volume_facts,
 )
-from ganger.live.scheduling.requests import MERGE_PATCH, ServerAnswer, WriteRequest
+from ganger.schedule.requests import MERGE_PATCH, ServerAnswer, WriteRequest
 
 Steps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
 _Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]

@@ -23,9 +23,9 @@ import msgspec
 from urllib3 import BaseHTTPResponse
 
 from ganger.domain.kube.locations import shown
-from ganger.live.api_server.connection_problems import problem_with
-from ganger.live.api_server.credentials import Credentials
-from ganger.live.api_server.errors import (
+from ganger.sources.api_server.connection_problems import problem_with
+from ganger.sources.api_server.credentials import Credentials
+from ganger.sources.api_server.errors import (
     BadKubeconfig,
     ClusterError,
     CredentialsFailed,
@@ -33,11 +33,11 @@ from ganger.live.api_server.errors import (
     Silent,
     Unreachable,
 )
-from ganger.live.api_server.kubeconfig import Access
-from ganger.live.api_server.proxies import proxy_for
-from ganger.live.api_server.tls import tls_context
-from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
-from ganger.live.http_client.urls import parse_url
+from ganger.sources.api_server.kubeconfig import Access
+from ganger.sources.api_server.proxies import proxy_for
+from ganger.sources.api_server.tls import tls_context
+from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
+from ganger.sources.http_client.urls import parse_url
 
 READ_TIMEOUT_S: Final = 75
 """Longer than the minute after which an API server gives up by itself."""

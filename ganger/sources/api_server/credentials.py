@@ -7,10 +7,16 @@ from urllib.parse import quote
 
 import msgspec
 
-from ganger.live.api_server.errors import BadKubeconfig, CredentialsFailed
-from ganger.live.api_server.exec_plugin import ExecPlugin
-from ganger.live.api_server.kubeconfig import Access, AuthProviderEntry, UserEntry, content_of, data_or_file
-from ganger.live.http_client.urls import basic_authorization
+from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed
+from ganger.sources.api_server.exec_plugin import ExecPlugin
+from ganger.sources.api_server.kubeconfig import (
+    Access,
+    AuthProviderEntry,
+    UserEntry,
+    content_of,
+    data_or_file,
+)
+from ganger.sources.http_client.urls import basic_authorization
 
 
 class Certificate(NamedTuple):

@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
 
 _ACCEPT: Final = ",".join(
     [

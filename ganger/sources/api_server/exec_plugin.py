@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.live.api_server.errors import BadKubeconfig, CredentialsFailed
-from ganger.live.api_server.kubeconfig import Access, ClusterEntry, ExecEntry, data_or_file
+from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed
+from ganger.sources.api_server.kubeconfig import Access, ClusterEntry, ExecEntry, data_or_file
 
 VERSIONS: Final = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
 TIMEOUT_S: Final = 60

@@ -4,9 +4,9 @@ from http import HTTPStatus
 
 import msgspec
 
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.versions.inference import minor_in
+from ganger.domain.observing.version_inference import minor_in
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
 
 
 class _NamespaceMeta(msgspec.Struct, frozen=True):

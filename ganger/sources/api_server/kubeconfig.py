@@ -14,8 +14,8 @@ import msgspec
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
-from ganger.live.api_server.errors import BadKubeconfig, CredentialsFailed, NoKubeconfig
-from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
+from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed, NoKubeconfig
+from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 DEFAULT_NAMESPACE: Final = "default"
 

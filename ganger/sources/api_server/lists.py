@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import EVENT, Kind
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.observing.observer import Observation
+from ganger.domain.observing.observer import Observation
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
 
 PAGE: Final = 500
 BEGINNINGS: Final = 3

@@ -12,12 +12,24 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import NODE, Kind, known_kind
 from ganger.domain.log.events import KindListed
-from ganger.live.advising.missing_rights import ASK_A_SERVER, sentences_about
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.discovery import served_kinds
-from ganger.live.api_server.errors import ClusterError, RequestRefused
-from ganger.live.api_server.identity import minor_of_cluster, uid_of_cluster
-from ganger.live.api_server.kubeconfig import (
+from ganger.domain.workloads.foreign.registry import adapter_for
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.needed_kinds import (
+    CLAIM_RESOURCES,
+    GROUPS,
+    is_read,
+    listed_as,
+    needed_kinds,
+    optional_among,
+)
+from ganger.domain.workloads.other_kinds import is_confidential, is_meant, other_kind, owners_of
+from ganger.domain.workloads.read_scope import ASK_A_SERVER, sentences_about
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.discovery import served_kinds
+from ganger.sources.api_server.errors import ClusterError, RequestRefused
+from ganger.sources.api_server.identity import minor_of_cluster, uid_of_cluster
+from ganger.sources.api_server.kubeconfig import (
     DEFAULT_NAMESPACE,
     Access,
     ClusterEntry,
@@ -26,22 +38,10 @@ from ganger.live.api_server.kubeconfig import (
     kubeconfig_files,
     overridden,
 )
-from ganger.live.api_server.lists import Collection, Page, objects_of, page_of
-from ganger.live.api_server.overrides import NO_OVERRIDES, Overrides
-from ganger.live.api_server.scheduler_leases import with_scheduler_leases
-from ganger.live.foreign.registry import adapter_for
-from ganger.live.jobs.owners import kind_word
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.reading.files import Moment, Source, Tally
-from ganger.live.reading.needed_kinds import (
-    CLAIM_RESOURCES,
-    GROUPS,
-    is_read,
-    listed_as,
-    needed_kinds,
-    optional_among,
-)
-from ganger.live.reading.other_kinds import is_confidential, is_meant, other_kind, owners_of
+from ganger.sources.api_server.lists import Collection, Page, objects_of, page_of
+from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
+from ganger.sources.api_server.scheduler_leases import with_scheduler_leases
+from ganger.sources.reading.files import Moment, Source, Tally
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""

@@ -8,9 +8,9 @@ from ipaddress import ip_address, ip_network
 from urllib.parse import SplitResult
 
 from ganger.domain.kube.locations import shown
-from ganger.live.api_server.errors import BadKubeconfig
-from ganger.live.http_client.socks import SOCKS_SCHEMES
-from ganger.live.http_client.urls import is_this_machine, parse_url
+from ganger.sources.api_server.errors import BadKubeconfig
+from ganger.sources.http_client.socks import SOCKS_SCHEMES
+from ganger.sources.http_client.urls import is_this_machine, parse_url
 
 
 def proxy_for(server: SplitResult, given: str | None, environment: Mapping[str, str]) -> SplitResult | None:

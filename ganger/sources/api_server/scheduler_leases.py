@@ -9,13 +9,13 @@ import msgspec
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.foreign.registry import adapter_with_scheduler
-from ganger.live.observing.observer import Observation
-from ganger.live.read_kinds.keeping import as_json
-from ganger.live.read_kinds.published_policy import LEASE, LEASES, POLICY
-from ganger.live.reading.files import Moment, Tally
+from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
+from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
+from ganger.sources.reading.files import Moment, Tally
 
 _SCHEDULER_NAME: Final = re.compile(rb'"schedulerName":\s*"([a-z0-9][a-z0-9.-]*)"')
 _MOST_LEASES: Final = 10

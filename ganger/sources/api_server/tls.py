@@ -12,9 +12,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from ganger.live.api_server.credentials import Certificate
-from ganger.live.api_server.errors import BadKubeconfig
-from ganger.live.api_server.kubeconfig import ClusterEntry, data_or_file
+from ganger.sources.api_server.credentials import Certificate
+from ganger.sources.api_server.errors import BadKubeconfig
+from ganger.sources.api_server.kubeconfig import ClusterEntry, data_or_file
 
 _PEM_BLOCK: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----")
 

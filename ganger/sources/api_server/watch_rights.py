@@ -6,13 +6,13 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from ganger.domain.kube.kinds import POD, Kind
-from ganger.live.advising.missing_rights import sentences_about
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.discovery import served_kinds
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.lists import Collection
-from ganger.live.api_server.watches import newest_version, watch
-from ganger.live.reading.needed_kinds import GROUPS, needed_kinds, optional_among
+from ganger.domain.workloads.needed_kinds import GROUPS, needed_kinds, optional_among
+from ganger.domain.workloads.read_scope import sentences_about
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.discovery import served_kinds
+from ganger.sources.api_server.errors import RequestRefused
+from ganger.sources.api_server.lists import Collection
+from ganger.sources.api_server.watches import newest_version, watch
 
 
 class WatchRights(NamedTuple):

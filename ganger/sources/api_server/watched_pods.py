@@ -14,8 +14,9 @@ import msgspec
 from msgspec import Raw
 
 from ganger.domain.kube.kinds import POD
+from ganger.domain.observing.observer import UNREADABLE, Change, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.kept.kept_objects import (
     KeptCondition,
     KeptContainer,
     KeptMetadata,
@@ -23,7 +24,6 @@ from ganger.live.observing.kept_objects import (
     KeptPodSpec,
     KeptPodStatus,
 )
-from ganger.live.observing.observer import UNREADABLE, Change, Observation
 
 _OBJECT: Final = b',"object":'
 _END: Final = b"}\n"

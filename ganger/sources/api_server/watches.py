@@ -7,11 +7,11 @@ from typing import Final, Literal
 import msgspec
 
 from ganger.domain.kube.kinds import POD
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.lists import Collection
-from ganger.live.api_server.watched_pods import pod_in
-from ganger.live.observing.observer import Observation
+from ganger.domain.observing.observer import Observation
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import RequestRefused
+from ganger.sources.api_server.lists import Collection
+from ganger.sources.api_server.watched_pods import pod_in
 
 WATCH_LIST_TIMEOUT_S: Final = 600
 

@@ -20,17 +20,17 @@ import msgspec
 
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.observing.event_slots import is_kept
+from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.live.audit.entries import NONE, AuditedRequest
-from ganger.live.audit.patches import patched
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.observing.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
-from ganger.live.observing.observed_manifests import read_as
-from ganger.live.observing.observer import UNREADABLE, Observation
-from ganger.live.read_kinds.event_reasons import SUCCESSES
-from ganger.live.read_kinds.event_slots import is_kept
-from ganger.live.read_kinds.registry import READ_KINDS
-from ganger.live.reporters.kubelet import STARTED
+from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.kept.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
+from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.read_kinds.event_reasons import SUCCESSES
+from ganger.domain.workloads.registry import READ_KINDS
+from ganger.domain.workloads.reporters.kubelet import STARTED
+from ganger.sources.audit.entries import NONE, AuditedRequest
+from ganger.sources.audit.patches import patched
 
 FOREIGN_GANGS: Final = {
     (api_group, f"{kind.lower()}s"): kind for adapter in ADAPTERS for api_group, kind in adapter.kinds

@@ -13,9 +13,9 @@ import msgspec
 from ganger.domain.kube.kinds import KINDS, NODE, POD, Kind
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
-from ganger.live.audit.entries import NONE, AuditedRequest
-from ganger.live.audit.followed_objects import FOREIGN_GANGS
-from ganger.live.foreign.registry import adapter_for
+from ganger.domain.workloads.foreign.registry import adapter_for
+from ganger.sources.audit.entries import NONE, AuditedRequest
+from ganger.sources.audit.followed_objects import FOREIGN_GANGS
 
 _Resource = tuple[str, str]
 """API group and plural."""

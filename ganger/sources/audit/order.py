@@ -17,7 +17,7 @@ from typing import BinaryIO, Final, Self
 
 import msgspec
 
-from ganger.live.audit.entries import AuditedRequest
+from ganger.sources.audit.entries import AuditedRequest
 
 MOST_HELD: Final = 64 << 20
 """Bytes of requests that are held in memory."""

@@ -16,8 +16,8 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import HTTPError
 from urllib3.util.ssltransport import SSLTransport
 
-from ganger.live.http_client.socks import SOCKS_SCHEMES, connect_by_socks
-from ganger.live.http_client.urls import basic_authorization, login_of, origin_of
+from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
+from ganger.sources.http_client.urls import basic_authorization, login_of, origin_of
 
 CONNECT_TIMEOUT_S: Final = 10
 

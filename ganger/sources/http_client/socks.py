@@ -7,7 +7,7 @@ import socket
 from typing import Final
 from urllib.parse import SplitResult
 
-from ganger.live.http_client.urls import login_of
+from ganger.sources.http_client.urls import login_of
 
 SOCKS_SCHEMES: Final = ("socks5", "socks5h")
 _PORT: Final = 1080

@@ -18,9 +18,9 @@ from urllib3 import BaseHTTPResponse, HTTPHeaderDict, Timeout
 from urllib3.exceptions import HTTPError
 
 from ganger.domain.kube.locations import shown
-from ganger.live.http_client.bursts import Bursts
-from ganger.live.http_client.connections import CONNECT_TIMEOUT_S, Connections, ProxyFailed
-from ganger.live.http_client.urls import basic_authorization, login_of, origin_of, parse_url
+from ganger.sources.http_client.bursts import Bursts
+from ganger.sources.http_client.connections import CONNECT_TIMEOUT_S, Connections, ProxyFailed
+from ganger.sources.http_client.urls import basic_authorization, login_of, origin_of, parse_url
 
 REDIRECTS: Final = 10
 

@@ -8,11 +8,11 @@ from typing import Final
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.wording import named
-from ganger.live.audit.entries import AuditedRequest, requests_in
-from ganger.live.audit.followed_objects import OF_SCHEDULING, RESOURCES, FollowedObjects, Place
-from ganger.live.audit.omissions import Omissions
-from ganger.live.audit.order import RequestsByTime
-from ganger.live.observing.observer import Observation
+from ganger.domain.observing.observer import Observation
+from ganger.sources.audit.entries import AuditedRequest, requests_in
+from ganger.sources.audit.followed_objects import OF_SCHEDULING, RESOURCES, FollowedObjects, Place
+from ganger.sources.audit.omissions import Omissions
+from ganger.sources.audit.order import RequestsByTime
 
 _WRITES: Final = frozenset({"create", "delete", "deletecollection", "patch", "update"})
 

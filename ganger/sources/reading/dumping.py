@@ -7,10 +7,10 @@ from typing import BinaryIO
 import msgspec
 
 from ganger.domain.kube.times import rfc3339
-from ganger.live.observing.observer import UNREADABLE
-from ganger.live.reading.files import Source
-from ganger.live.reading.read_fields import read_part
-from ganger.live.saved.dumps import FIELD, AskedKind, DumpFacts
+from ganger.domain.observing.observer import UNREADABLE
+from ganger.sources.reading.files import Source
+from ganger.sources.reading.read_fields import read_part
+from ganger.sources.saved.dumps import FIELD, AskedKind, DumpFacts
 
 
 def write_dump(source: Source, file: BinaryIO) -> tuple[Counter[str], list[str]]:

@@ -18,22 +18,22 @@ import msgspec
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
-from ganger.live.audit.entries import is_audit_log
-from ganger.live.observing.observer import Change, Observation
-from ganger.live.reading.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
-from ganger.live.reading.needed_kinds import is_only_read, is_read
-from ganger.live.reading.other_kinds import Named, other_kind, parts_of_jobs
-from ganger.live.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
-from ganger.live.saved.limits import MOST_OF_OBJECT
-from ganger.live.saved.mapped_text import release, releasing
-from ganger.live.saved.messages import LOGS
-from ganger.live.saved.reader import Saved, SavedFile, is_container, read_saved
-from ganger.live.saved.unreadable import SAVE_AGAIN, problem_with
+from ganger.domain.observing.observer import Change, Observation
+from ganger.domain.workloads.needed_kinds import is_only_read, is_read
+from ganger.domain.workloads.other_kinds import Named, other_kind, parts_of_jobs
+from ganger.sources.audit.entries import is_audit_log
+from ganger.sources.reading.listed_objects import ListedObject, in_namespace, listed_objects, without_decoding
+from ganger.sources.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
+from ganger.sources.saved.limits import MOST_OF_OBJECT
+from ganger.sources.saved.mapped_text import release, releasing
+from ganger.sources.saved.messages import LOGS
+from ganger.sources.saved.reader import Saved, SavedFile, is_container, read_saved
+from ganger.sources.saved.unreadable import SAVE_AGAIN, problem_with
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MOST_WHOLE, as_utf8_stream, open_archive, read_edited_lines
 
 if TYPE_CHECKING:
-    from ganger.live.reading.audit_logs import AuditLog
+    from ganger.sources.reading.audit_logs import AuditLog
 
 MOST_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
@@ -200,7 +200,7 @@ def _audit_log_in(saved: Saved) -> bytes | None:
 
 
 def _audited(entries: Iterable[bytes], name: str, tally: Tally, opened: ExitStack) -> Source:
-    from ganger.live.reading.audit_logs import opened_audit_log
+    from ganger.sources.reading.audit_logs import opened_audit_log
 
     log = opened.enter_context(opened_audit_log(entries, name))
     return Source("audit", _in_requests(log, name, tally), log.lacks)

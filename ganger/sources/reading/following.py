@@ -11,14 +11,14 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
-from ganger.live.observing.kept_objects import whole
-from ganger.live.observing.observer import Observer
-from ganger.live.reading.files import Moment, Source
-from ganger.live.reading.needed_kinds import turn_of
-from ganger.live.reading.one_moment import one_moment
-from ganger.live.reading.same_cluster import check_pods_have_nodes
-from ganger.live.saved.mapped_text import releasing
-from ganger.live.versions.inference import VersionInference
+from ganger.domain.observing.observer import Observer
+from ganger.domain.observing.version_inference import VersionInference
+from ganger.domain.workloads.kept.kept_objects import whole
+from ganger.domain.workloads.needed_kinds import turn_of
+from ganger.sources.reading.files import Moment, Source
+from ganger.sources.reading.one_moment import one_moment
+from ganger.sources.reading.same_cluster import check_pods_have_nodes
+from ganger.sources.saved.mapped_text import releasing
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.live.reading.files import Moment, Source
-from ganger.live.reading.one_moment import one_moment
-from ganger.live.reading.outlines import outline_of
-from ganger.live.reading.same_cluster import check_same_cluster
-from ganger.live.saved.mapped_text import releasing
+from ganger.sources.reading.files import Moment, Source
+from ganger.sources.reading.one_moment import one_moment
+from ganger.sources.reading.outlines import outline_of
+from ganger.sources.reading.same_cluster import check_same_cluster
+from ganger.sources.saved.mapped_text import releasing
 
 
 class TwoLists(NamedTuple):

@@ -14,10 +14,10 @@ from ganger.domain.kube.kinds import (
     PRIORITY_CLASS,
     STORAGE_CLASS,
 )
-from ganger.live.observing.kept_objects import plain
-from ganger.live.read_kinds.registry import READ_KINDS
-from ganger.live.saved.limits import MOST_OF_OBJECT
-from ganger.live.saved.objects import SavedObject
+from ganger.domain.workloads.kept.kept_objects import plain
+from ganger.domain.workloads.registry import READ_KINDS
+from ganger.sources.saved.limits import MOST_OF_OBJECT
+from ganger.sources.saved.objects import SavedObject
 
 _EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
     "priorityClasses": PRIORITY_CLASS,

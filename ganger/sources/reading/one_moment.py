@@ -2,9 +2,9 @@
 
 from collections.abc import Sequence
 
-from ganger.live.reading.files import BadSource, Moment, Source
-from ganger.live.reading.needed_kinds import turn_of
-from ganger.live.reading.same_cluster import check_same_cluster
+from ganger.domain.workloads.needed_kinds import turn_of
+from ganger.sources.reading.files import BadSource, Moment, Source
+from ganger.sources.reading.same_cluster import check_same_cluster
 
 
 def one_moment(lists: Sequence[Source]) -> list[Moment]:

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.live.observing.kept_objects import Source
+from ganger.domain.workloads.kept.kept_objects import Source
 
 
 class _Metadata(msgspec.Struct, frozen=True):

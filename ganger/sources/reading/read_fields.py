@@ -9,12 +9,24 @@ from functools import cache, reduce
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import NODE, POD, Kind
+from ganger.domain.observing.event_slots import may_be_kept
+from ganger.domain.observing.gangs.leaders import LEADER_ANNOTATIONS
+from ganger.domain.observing.observer import Observation
+from ganger.domain.observing.resized_pods import SizedPod
+from ganger.domain.observing.version_inference import VersionedObject
 from ganger.domain.state.stored_manifests import INFER_GANG
-from ganger.live.foreign.leaders import LEADER_ANNOTATIONS
-from ganger.live.foreign.registry import adapter_for, said_in
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.observing.kept_fields import CLAIM_FIELDS
-from ganger.live.observing.kept_objects import (
+from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.kept.declaration import (
+    ADMISSION_GATES,
+    Fields,
+    ReadKind,
+    Value,
+    fields,
+    fields_of,
+)
+from ganger.domain.workloads.kept.kept_fields import CLAIM_FIELDS
+from ganger.domain.workloads.kept.kept_objects import (
     COUNTED_ANNOTATIONS,
     KeptCondition,
     KeptEvent,
@@ -22,17 +34,12 @@ from ganger.live.observing.kept_objects import (
     KeptNode,
     KeptPod,
 )
-from ganger.live.observing.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, read_as
-from ganger.live.observing.observer import Observation
-from ganger.live.observing.resized_pods import SizedPod
-from ganger.live.read_kinds.declaration import ADMISSION_GATES, Fields, ReadKind, Value, fields, fields_of
-from ganger.live.read_kinds.event_slots import may_be_kept
-from ganger.live.read_kinds.keeping import as_json, decode_exactly, only
-from ganger.live.read_kinds.pod_status import TROUBLE_FIELDS, drop_output
-from ganger.live.read_kinds.pod_templates import template_fields
-from ganger.live.reading.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.live.reading.other_kinds import other_kind
-from ganger.live.versions.inference import VersionedObject
+from ganger.domain.workloads.kept.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, read_as
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.domain.workloads.other_kinds import other_kind
+from ganger.domain.workloads.read_kinds.keeping import as_json, decode_exactly, only
+from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_output
+from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 
 _OF_JOB: Final = fields(
     spec=fields(template=fields(metadata=fields(annotations=dict.fromkeys(LEADER_ANNOTATIONS, Value.NAME)))),

@@ -5,8 +5,8 @@ from typing import Final
 
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
-from ganger.live.reading.files import BadSource, Moment
-from ganger.live.reading.outlines import outline_of
+from ganger.sources.reading.files import BadSource, Moment
+from ganger.sources.reading.outlines import outline_of
 
 _MADE_ONCE: Final = frozenset(
     [

@@ -7,11 +7,11 @@ import re
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.live.jobs.owners import kind_word
-from ganger.live.jobs.registry import READERS
-from ganger.live.reading.needed_kinds import BUILT_IN
-from ganger.live.saved.mapped_text import Text
-from ganger.live.saved.messages import KIND_NAMES
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.sources.saved.mapped_text import Text
+from ganger.sources.saved.messages import KIND_NAMES
 from ganger.store.files.compression import MOST_WHOLE
 
 CLUSTER_INFO: Final = (

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, cast
 
 from ganger.domain.errors import BadRequest
-from ganger.live.saved.limits import MOST_OF_INDEX, MOST_UNPACKED, Allowance
+from ganger.sources.saved.limits import MOST_OF_INDEX, MOST_UNPACKED, Allowance
 from ganger.store.errors import TooLarge
 from ganger.store.files.compression import decompressed
 

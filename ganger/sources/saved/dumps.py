@@ -11,10 +11,10 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, POD, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
-from ganger.live.observing.observer import Observation
-from ganger.live.read_kinds.keeping import as_json
-from ganger.live.saved.mapped_text import releasing
-from ganger.live.saved.reader import SavedFile
+from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.sources.saved.mapped_text import releasing
+from ganger.sources.saved.reader import SavedFile
 
 FIELD: Final = "ganger"
 """The field of a List in which `ganger dump` writes `DumpFacts`."""

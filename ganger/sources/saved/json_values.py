@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.live.saved.limits import MOST_OF_OBJECT, Allowance
-from ganger.live.saved.mapped_text import WINDOW, release
+from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
+from ganger.sources.saved.mapped_text import WINDOW, release
 
 _skip: Final = msgspec.json.Decoder(msgspec.Raw).decode
 _TRAILING: Final = "JSON is malformed: trailing characters (byte "

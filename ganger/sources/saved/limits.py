@@ -7,7 +7,7 @@ from itertools import chain
 from tempfile import TemporaryFile
 from typing import IO, Final
 
-from ganger.live.saved.mapped_text import WINDOW, MappedText, Text
+from ganger.sources.saved.mapped_text import WINDOW, MappedText, Text
 from ganger.store.errors import TooLarge
 from ganger.store.files.compression import MOST_WHOLE
 

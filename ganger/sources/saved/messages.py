@@ -5,9 +5,9 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.live.advising.missing_rights import refused_to_kubectl
-from ganger.live.read_kinds.registry import READ_KINDS
-from ganger.live.saved.mapped_text import Text
+from ganger.domain.workloads.read_scope import refused_to_kubectl
+from ganger.domain.workloads.registry import READ_KINDS
+from ganger.sources.saved.mapped_text import Text
 
 MESSAGE: Final = (
     rb"Warning: |Error from server|error: |No resources found|Unable to connect to the server"

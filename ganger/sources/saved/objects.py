@@ -14,10 +14,10 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.errors import BadRequest
-from ganger.live.saved.json_values import ends_of_items
-from ganger.live.saved.limits import MOST_OF_OBJECT, Allowance
-from ganger.live.saved.mapped_text import Text
-from ganger.live.saved.parts import Part
+from ganger.sources.saved.json_values import ends_of_items
+from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
+from ganger.sources.saved.mapped_text import Text
+from ganger.sources.saved.parts import Part
 from ganger.store.errors import TooLarge
 
 LIST: Final = "List"

@@ -13,14 +13,14 @@ from typing import IO, Any, BinaryIO, cast
 
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.wording import named, so_many
-from ganger.live.saved import bundles
-from ganger.live.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
-from ganger.live.saved.limits import Allowance
-from ganger.live.saved.mapped_text import Text, release
-from ganger.live.saved.messages import forbidden_in, is_failure
-from ganger.live.saved.objects import SavedObject, objects_in_json
-from ganger.live.saved.parts import Part, parts_of
-from ganger.live.saved.unreadable import unknown_format
+from ganger.sources.saved import bundles
+from ganger.sources.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
+from ganger.sources.saved.limits import Allowance
+from ganger.sources.saved.mapped_text import Text, release
+from ganger.sources.saved.messages import forbidden_in, is_failure
+from ganger.sources.saved.objects import SavedObject, objects_in_json
+from ganger.sources.saved.parts import Part, parts_of
+from ganger.sources.saved.unreadable import unknown_format
 from ganger.store.errors import BadArchive, TooLarge
 from ganger.store.files.compression import as_utf8_stream, decompressed
 
@@ -198,6 +198,6 @@ class _Reading:
     def _objects_in(self, file: SavedFile, part: Part, implied: dict[str, Any]) -> Iterator[SavedObject]:
         if part.is_json:
             return objects_in_json(file.content, part, file.name, self.allowance, implied)
-        from ganger.live.saved.yaml_objects import objects_in_yaml
+        from ganger.sources.saved.yaml_objects import objects_in_yaml
 
         return objects_in_yaml(file.content, part, file.name, self.allowance, implied)

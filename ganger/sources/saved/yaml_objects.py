@@ -7,11 +7,11 @@ from typing import Any, Final
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest
-from ganger.live.saved.limits import Allowance
-from ganger.live.saved.mapped_text import Text
-from ganger.live.saved.objects import LIST, SavedObject, check_size, implied_by, values_in
-from ganger.live.saved.parts import Part
-from ganger.live.saved.yaml_items import read_quickly
+from ganger.sources.saved.limits import Allowance
+from ganger.sources.saved.mapped_text import Text
+from ganger.sources.saved.objects import LIST, SavedObject, check_size, implied_by, values_in
+from ganger.sources.saved.parts import Part
+from ganger.sources.saved.yaml_items import read_quickly
 
 _ITEMS: Final = re.compile(rb"^items: *\r?\n( *)(?=- )", re.MULTILINE)
 _END_OF_ITEMS: Final = re.compile(rb"\n[^\s#-]")

@@ -5,14 +5,14 @@ from collections import Counter
 from collections.abc import Iterable
 from typing import Literal, TypeAlias
 
-from ganger.domain.counterfactuals.goal import Goal
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import Event, PodEvicted
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
-from ganger.queries.past.timeline import ResourceInTime, resources_in
-from ganger.replay.forking.forks import Fork
-from ganger.replay.forking.outcomes import WhatIfPart
+from ganger.history.timeline import ResourceInTime, resources_in
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.why.counterfactuals.goal import Goal
 
 Activity: TypeAlias = Literal["waits", "runs"]
 

@@ -7,17 +7,17 @@ from typing import BinaryIO, cast
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.queries.past.history import attempt_of
-from ganger.queries.times.moments import Moment
+from ganger.history.history import attempt_of
+from ganger.history.times.moments import Moment
 from ganger.replay.exporting.log_window import beginning_at
-from ganger.replay.forking.record_again import RecordAgain
-from ganger.replay.forking.requests_again import RequestsAgain
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import Head
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
 from ganger.store.fork_origins import Origin
 from ganger.store.log import ATTEMPT, EventLog
+from ganger.whatif.forking.record_again import RecordAgain
+from ganger.whatif.forking.requests_again import RequestsAgain
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Limits, Worker, earliest

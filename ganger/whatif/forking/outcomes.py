@@ -5,9 +5,10 @@ from collections.abc import Iterable, Iterator
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.figures import VerdictKind
-from ganger.domain.explaining.waiting.advice import advice_on
+from ganger.advising.unjudged_reasons import unjudged_reasons_for
+from ganger.advising.unread_kinds import unread_kinds
+from ganger.domain.describing.advice import advice_on
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
     AGREES,
@@ -37,9 +38,8 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
-from ganger.live.advising.unread_kinds import unread_kinds
-from ganger.replay.forking.forks import Fork
+from ganger.whatif.forking.forks import Fork
+from ganger.why.explaining.explain import explain
 
 CANNOT_TELL = "CannotTell"
 """The verdict for Pods that got nodes in a fork although their volumes or devices were not read."""

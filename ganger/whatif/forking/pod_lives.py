@@ -5,9 +5,9 @@ import msgspec
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES
-from ganger.queries.lookup.deleted import has_deletion_timestamp
-from ganger.queries.observed_preemptions import PREEMPTION_REASONS
-from ganger.queries.past.history import phase_in
+from ganger.history.history import phase_in
+from ganger.history.lookup.deleted import has_deletion_timestamp
+from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.store.log import EventLog
 
 

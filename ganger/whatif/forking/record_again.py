@@ -13,11 +13,11 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.replay.forking.pod_lives import PodLife
-from ganger.replay.forking.recorded_pods import RecordedPod, RecordedPods
-from ganger.replay.forking.requests_again import RequestsAgain, update_pod
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.whatif.forking.pod_lives import PodLife
+from ganger.whatif.forking.recorded_pods import RecordedPod, RecordedPods
+from ganger.whatif.forking.requests_again import RequestsAgain, update_pod
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import OBSERVER, Cluster
 from ganger.worker.controllers.controller import existing

@@ -25,8 +25,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
-from ganger.replay.forking.pod_lives import PodLife, life_of
 from ganger.store.log import EventLog
+from ganger.whatif.forking.pod_lives import PodLife, life_of
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.kubelet import status_of

@@ -5,27 +5,27 @@ from typing import Final
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
+from ganger.advising.not_judged import QUOTA
+from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import joined
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
-from ganger.live.advising.not_judged import QUOTA
-from ganger.queries.waiting.wait import Wait, wait_of
-from ganger.queries.why.answer.conclusions import Comparison, Conclusions
-from ganger.queries.why.answer.outlook import wait_in
-from ganger.queries.why.answer.status import OF_GANG_QUEUES, first_of, status_of
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.group_names import titles_in_cluster
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.stored import needs_no_room
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.case.warnings import warnings_about
-from ganger.queries.why.checks.outlook import outlook_of
-from ganger.queries.why.checks.started import counts_of, has_started
-from ganger.queries.why.checks.told_cause import with_told_cause
-from ganger.queries.why.remedies.proving import Remedied
+from ganger.history.wait import Wait, wait_of
+from ganger.why.answer.conclusions import Comparison, Conclusions
+from ganger.why.answer.outlook import wait_in
+from ganger.why.answer.status import OF_GANG_QUEUES, first_of, status_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.group_names import titles_in_cluster
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.stored import needs_no_room
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.case.warnings import warnings_about
+from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.started import counts_of, has_started
+from ganger.why.checks.told_cause import with_told_cause
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.remedies.proving import Remedied
 
 _NO_ROOM: Final = "there is no room for it: "
 _LEADS: Final = {Effect.CLEARED: "there is room for it: ", Effect.UNKNOWN: "cannot tell: "}

@@ -5,17 +5,17 @@ from dataclasses import dataclass, field
 
 from msgspec import UNSET, UnsetType
 
-from ganger.domain.explaining.analysis import Analysis, RootCause
-from ganger.domain.explaining.figures import Attempt, Gate, LogMoment, Quorum, VerdictKind
+from ganger.domain.describing.figures import Attempt, Gate, LogMoment, Quorum, VerdictKind
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
 from ganger.domain.findings.phrase import Audience, Phrase, joined
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, shown_finding, shown_warnings
 from ganger.domain.quota.answers import Admission
-from ganger.queries.waiting.wait import Wait
-from ganger.queries.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
-from ganger.queries.why.answer.other_namespaces import as_seen
-from ganger.queries.why.answer.shown_remedies import helpful_changes
-from ganger.queries.why.case.warnings import Warned
+from ganger.history.wait import Wait
+from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
+from ganger.why.answer.other_namespaces import as_seen
+from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.case.warnings import Warned
+from ganger.why.explaining.analysis import Analysis, RootCause
 
 
 @dataclass(frozen=True)

@@ -4,7 +4,7 @@ from typing import Optional
 
 from msgspec import UNSET, UnsetType, field
 
-from ganger.domain.explaining.figures import (
+from ganger.domain.describing.figures import (
     Attempt,
     Capacity,
     Cause,

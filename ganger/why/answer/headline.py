@@ -5,13 +5,13 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
-from ganger.live.read_kinds.event_reasons import is_eviction
-from ganger.queries.why.answer.explanation import Brief, Explanation, HelpfulChange
+from ganger.domain.workloads.read_kinds.event_reasons import is_eviction
+from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
 _LABELS: Final = {
     Effect.BLOCKS: "Also",

@@ -4,10 +4,10 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import EvictedUnit, Holder, Overtaker, Preemption
+from ganger.domain.describing.figures import EvictedUnit, Holder, Overtaker, Preemption
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.wording import HIDDEN
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.why.answer.explanation import Explanation
 
 _Job = TypeVar("_Job", Holder, Overtaker)
 

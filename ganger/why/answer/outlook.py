@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.protected_pods import is_of_system
-from ganger.domain.explaining.waiting.contention import started
+from ganger.advising.unread_objects import unread_nodes
+from ganger.domain.describing.contention import started
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import USE_POLICY
@@ -23,11 +23,10 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of, ordinal, so_many
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
-from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.waiting.wait import Wait, wait_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.awaited.ending_jobs import (
+from ganger.history.wait import Wait, wait_of
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import (
     Waiting,
     fits_when_jobs_end,
     lasting_cause,
@@ -35,8 +34,9 @@ from ganger.queries.why.checks.awaited.ending_jobs import (
     pod_ends,
     running_job_of,
 )
-from ganger.queries.why.checks.awaited.line import Line, line_of, own_job, scarcest_resource
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.awaited.line import Line, line_of, own_job, scarcest_resource
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.counterfactuals.protected_pods import is_of_system
 
 
 def with_outlook(
@@ -104,7 +104,7 @@ def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> 
     """Whether there may be more room than on the nodes that were read."""
     if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
         return False
-    from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+    from ganger.why.checks.scheduling.autoscaler import scale_up_answers
 
     placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
     if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
@@ -227,7 +227,7 @@ def _against_overtaking(case: Case, main: Finding) -> Remedy | None:
     if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
         return None
     if queued is not None and main.stage is Stage.QUEUE:
-        from ganger.queries.why.checks.queue.kueue.changes import policy
+        from ganger.why.checks.queue.kueue.changes import policy
 
         if queued.queue is None or queued.queue.queueing_strategy == "StrictFIFO":
             return None

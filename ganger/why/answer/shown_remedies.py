@@ -11,8 +11,8 @@ from ganger.domain.findings.phrase import Audience, Ref, refs_in
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import gpu_figure, gpu_noun, so_many
-from ganger.queries.waiting.wait import MOST_LISTED
-from ganger.queries.why.answer.explanation import HelpfulChange
+from ganger.history.wait import MOST_LISTED
+from ganger.why.answer.explanation import HelpfulChange
 
 
 def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[HelpfulChange, ...]:

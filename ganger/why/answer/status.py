@@ -5,24 +5,24 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from ganger.domain.explaining.analysis import Analysis, RootCause
-from ganger.domain.explaining.figures import CauseKind, Gate, LogMoment, VerdictKind
-from ganger.domain.explaining.next_try import missing_below
+from ganger.advising.not_judged import in_words
+from ganger.advising.unjudged_reasons import kind_of_reason
+from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
+from ganger.domain.describing.next_try import missing_below
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.advising.not_judged import in_words
-from ganger.live.advising.unjudged_reasons import kind_of_reason
-from ganger.live.observing.verdicts import GATED
-from ganger.queries.observed_preemptions import preemption_of_group, preemption_of_pod
-from ganger.queries.why.answer.conclusions import Status
-from ganger.queries.why.answer.explanation import SchedulerVerdict
-from ganger.queries.why.case.absent_members import shortfall_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import is_admitted
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.history.observed_preemptions import preemption_of_group, preemption_of_pod
+from ganger.why.answer.conclusions import Status
+from ganger.why.answer.explanation import SchedulerVerdict
+from ganger.why.case.absent_members import shortfall_of
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import is_admitted
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.explaining.analysis import Analysis, RootCause
 
 OF_GANG_QUEUES = ("queue.unusable", "queue.overLimit")
 """A Queue of Volcano or KAI comes before the room on the nodes."""
@@ -124,7 +124,7 @@ def _held(unit: SchedulingUnit, status: Status, findings: Sequence[Finding]) -> 
 
 
 def _cause_of_hold(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
-    from ganger.live.foreign.missing_quota import missing_quota
+    from ganger.domain.workloads.foreign.missing_quota import missing_quota
 
     path = (unit.analysis.group or unit.analysis.object.subject,)
     quota, room = first_of(findings, "queue.quotaExceeded"), first_of(findings, "scheduling.room")
@@ -193,8 +193,8 @@ def _namesakes(unit: SchedulingUnit) -> Iterator[Phrase]:
     """The groups of other systems that are called as this group is."""
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
-    from ganger.live.foreign.registry import ADAPTERS
-    from ganger.live.observing.memberships import also_called
+    from ganger.domain.observing.gangs.memberships import also_called
+    from ganger.domain.workloads.foreign.registry import ADAPTERS
 
     for adapter in ADAPTERS:
         key = also_called(unit.record.key, adapter.system)

@@ -1,12 +1,12 @@
 """The wait of an object in sentences: since when, which Pods use what it lacks, which came later and started
 first, and what it waits for."""
 
-from ganger.domain.explaining.figures import Holder, Overtaker
+from ganger.domain.describing.figures import Holder, Overtaker
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
 from ganger.domain.kube.wording import so_many
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.why.answer.explanation import Explanation
 
 _SHOWN = 3
 

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
-from ganger.live.jobs.reader import JobReader
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.examined import standstills_among
-from ganger.queries.why.checks.program_logs import log_step
-from ganger.queries.why.checks.progress import stalled_us
+from ganger.domain.workloads.jobs.reader import JobReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.examined import standstills_among
+from ganger.why.checks.program_logs import log_step
+from ganger.why.checks.progress import stalled_us
 
 _AWAIT_PROGRAM: Final = (
     "controller.waits",

@@ -4,8 +4,8 @@ from collections import Counter
 from typing import NamedTuple
 
 from ganger.domain.state.objects import Group
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.trial.overdue_pods import is_overdue
+from ganger.why.case.case import Case
+from ganger.why.trial.overdue_pods import is_overdue
 
 
 class Shortfall(NamedTuple):

@@ -6,8 +6,8 @@ from functools import cached_property
 from itertools import chain
 from typing import Any, Final, TypeVar, cast
 
+from ganger.advising.scheduler_verdicts import Refusal
 from ganger.domain.errors import Refused
-from ganger.domain.explaining.analysis import Analysis
 from ganger.domain.findings.edits import Edit, RecreateObjects
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
@@ -15,17 +15,17 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import as_observed_only
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import Refusal
-from ganger.live.creation.job_events import events_of_job
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.view import JobView
-from ganger.live.jobs.viewing import view_of
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
-from ganger.queries.lookup.jobs import job_of
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit
-from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.creation.job_events import events_of_job
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.history.lookup.jobs import job_of
+from ganger.why.case.scheduling_unit import SchedulingUnit
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.trial.dry_run_scheduler import SharedCopy
+from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 

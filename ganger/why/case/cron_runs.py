@@ -2,12 +2,12 @@
 
 from typing import TYPE_CHECKING
 
-from ganger.live.jobs.readers.batch import CronJobReader
-from ganger.queries.past.gaps import gaps_between
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.readers.batch import CronJobReader
+from ganger.history.gaps import gaps_between
+from ganger.why.case.case import Case
 
 if TYPE_CHECKING:
-    from ganger.live.jobs.cron_schedules import CronRuns
+    from ganger.why.case.cron_schedules import CronRuns
 
 
 def is_cron_job(case: Case) -> bool:
@@ -20,7 +20,7 @@ def is_cron_job(case: Case) -> bool:
 
 def cron_runs(case: Case) -> "CronRuns | str":
     """Its runs, or why its schedule is not understood. No run counts as missed while nothing is recorded."""
-    from ganger.live.jobs.cron_schedules import runs_of
+    from ganger.why.case.cron_schedules import runs_of
 
     manifest = case.job.parts[0].manifest or {}
     try:

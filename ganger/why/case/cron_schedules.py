@@ -13,7 +13,7 @@ from cronsim import CronSim, CronSimError
 
 from ganger.domain.kube.durations import nanoseconds_in
 from ganger.domain.kube.times import SECOND
-from ganger.live.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
 
 _PATIENCE_US: Final = 60 * SECOND
 """A controller needs a moment, and the lists of one dump are not of the same second."""

@@ -5,23 +5,23 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
-from ganger.domain.explaining.detail.levels import decided_again
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.figures import title
-from ganger.domain.state.queue import Lane
-from ganger.live.advising.not_judged import UNREAD_GROUP, UNREAD_NODES
-from ganger.live.advising.same_cause import is_same_cause
-from ganger.live.advising.scheduler_verdicts import (
+from ganger.advising.not_judged import UNREAD_GROUP, UNREAD_NODES
+from ganger.advising.scheduler_verdicts import (
     messages_about,
 )
-from ganger.live.advising.unread_fields import topology_alias, unread_fields
-from ganger.live.advising.unread_objects import unread_nodes, was_read
-from ganger.queries.past.past_cluster import PastCluster
-from ganger.queries.why.case.pending_pods import PendingPods
-from ganger.queries.why.case.reported import Reported
-from ganger.queries.why.trial.dry_run_scheduler import DryRunScheduler, Opinion, SharedCopy
+from ganger.advising.unread_fields import topology_alias, unread_fields
+from ganger.advising.unread_objects import unread_nodes, was_read
+from ganger.domain.describing.figures import title
+from ganger.domain.state.queue import Lane
+from ganger.why.case.pending_pods import PendingPods
+from ganger.why.case.reported import Reported
+from ganger.why.case.same_cause import is_same_cause
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.detail.attempt_again import RepeatedAttempt
+from ganger.why.explaining.detail.levels import decided_again
+from ganger.why.explaining.explain import explain
+from ganger.why.past_cluster import PastCluster
+from ganger.why.trial.dry_run_scheduler import DryRunScheduler, Opinion, SharedCopy
 
 
 class Doubt(NamedTuple):

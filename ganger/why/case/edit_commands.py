@@ -12,7 +12,7 @@ from ganger.domain.kube.taint_meanings import follows_condition
 from ganger.domain.kube.taints import taint_of
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.queries.why.case.case import Case
+from ganger.why.case.case import Case
 from ganger.worker.object_views import record_of
 
 _SCHEDULING: Final = "scheduling.k8s.io"

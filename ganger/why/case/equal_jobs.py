@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple, replace
 
+from ganger.advising.scheduler_verdicts import HasManifests, is_labelled
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.scheduling.branches import members_of
@@ -18,15 +19,14 @@ from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.live.advising.missing_rights import is_list
-from ganger.live.advising.scheduler_verdicts import HasManifests, is_labelled
-from ganger.live.creation.refusals import creation_refusal
-from ganger.live.jobs.reader import PodRole
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.past.history import attempt_in
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_scope import is_list
+from ganger.history.history import attempt_in
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 
 _MOST_KEPT: Final = 500
 """Of so many kinds of job, the first Case is kept. Each has its whole analysis."""

@@ -1,9 +1,9 @@
 """What the cluster calls the groups that ganger makes of the gangs of other systems, and their minimum."""
 
+from ganger.advising.scheduler_verdicts import system_of
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.live.advising.scheduler_verdicts import system_of
-from ganger.queries.why.case.case import Case
+from ganger.why.case.case import Case
 
 
 def object_behind(case: Case, group: Group) -> Ref | None:
@@ -44,7 +44,7 @@ def titles_in_cluster(case: Case) -> dict[str, str]:
 
 
 def _name(case: Case, group: Group) -> str:
-    from ganger.live.foreign.groups import OBJECT_NAME  # only gangs of other systems come here
+    from ganger.domain.workloads.foreign.groups import OBJECT_NAME  # only gangs of other systems come here
 
     return str(annotations_of(case, group).get(OBJECT_NAME, group.name))
 

@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterable, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.deletions import deletion_of
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.live.jobs.reader import FieldPath, JobPart
-from ganger.live.jobs.view import JobView
-from ganger.queries.why.case.job_size import field_at
+from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.why.case.job_size import field_at
+from ganger.why.counterfactuals.deletions import deletion_of
 
 
 def in_templates(

@@ -13,8 +13,8 @@ from ganger.domain.gpus.fractions import fraction_in, may_have_fraction
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.why.case.case import Case
 
 Counted: TypeAlias = tuple[int, PodGpus]
 """So many Pods, and the GPUs of each."""

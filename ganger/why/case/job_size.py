@@ -13,21 +13,21 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.advising.scheduler_verdicts import is_labelled, system_of
 from ganger.domain.findings.commands import kubectl_replace, kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.gating import GANG_MINIMUM, minimum_in
 from ganger.domain.state.objects import POD_GROUP, Group
-from ganger.live.advising.scheduler_verdicts import is_labelled, system_of
-from ganger.live.jobs.reader import FieldPath, PodRole
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.view import JobPart
-from ganger.live.observing.kept_objects import KAI_MINIMUM
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.group_names import annotations_of, minimum_field, object_behind
-from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.domain.workloads.jobs.reader import FieldPath, PodRole
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.view import JobPart
+from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
+from ganger.why.case.case import Case
+from ganger.why.case.group_names import annotations_of, minimum_field, object_behind
+from ganger.why.case.kueue.lookup import queued_workload
 
 LOWER_MINIMUM: Final = "lowerMinimum"
 _SIZES: Final = ("parallelism", "replicas")

@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.live.read_kinds.gang_queues import KAI_LAST_START, KAI_POD_GROUP
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_LAST_START, KAI_POD_GROUP
+from ganger.why.case.case import Case
 
 
 def kai_gangs(case: Case) -> list[dict[str, Any]]:

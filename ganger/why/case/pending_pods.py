@@ -8,8 +8,8 @@ from typing import Any
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.queries.why.trial.dry_run_scheduler import entity_of, group_of
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.trial.dry_run_scheduler import entity_of, group_of
+from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 

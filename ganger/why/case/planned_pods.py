@@ -11,6 +11,7 @@ from typing import NamedTuple
 from msgspec import Raw
 from msgspec.structs import replace
 
+from ganger.advising.scheduler_verdicts import is_labelled
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
@@ -21,24 +22,28 @@ from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.advising.scheduler_verdicts import is_labelled
-from ganger.live.creation.as_created import as_created
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.own_domains import in_domains
-from ganger.live.jobs.own_gang import OwnGang, own_gang
-from ganger.live.jobs.pods_of_jobs import owner_reference
-from ganger.live.jobs.reader import JobPart, PodRole
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.live.observing.kept_objects import KeptPod
-from ganger.live.observing.observed_manifests import read_as
-from ganger.live.observing.required_topologies import Constraint, Required, constraint_of, required_of_pod
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.stored import needs_no_room
-from ganger.queries.why.trial.admitted_gangs import pod_with_defaults, priority_of, why_not_made
-from ganger.queries.why.trial.planned_claims import PlannedClaims
-from ganger.queries.why.trial.queue_placing import ALL_ROLES, QueuePlacing
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.own_domains import in_domains
+from ganger.domain.workloads.jobs.own_gang import OwnGang, own_gang
+from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference
+from ganger.domain.workloads.jobs.reader import JobPart, PodRole
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.kept.kept_objects import KeptPod
+from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.kept.required_topologies import (
+    Constraint,
+    Required,
+    constraint_of,
+    required_of_pod,
+)
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.stored import needs_no_room
+from ganger.why.trial.admitted_gangs import pod_with_defaults, priority_of, why_not_made
+from ganger.why.trial.planned_claims import PlannedClaims
+from ganger.why.trial.queue_placing import ALL_ROLES, QueuePlacing
+from ganger.why.trial.trial import Trial
 
 
 class PlannedJob(NamedTuple):
@@ -97,7 +102,7 @@ def selected_by_queue(case: Case) -> set[tuple[str, str]]:
     """The entries that Kueue puts into the nodeSelector of the Pods of the job: the labels of its flavors."""
     if (queued := queued_workload(case)) is None:
         return set()
-    from ganger.queries.why.case.kueue.placing import placings_of
+    from ganger.why.case.kueue.placing import placings_of
 
     return {entry for each in placings_of(queued).values() for entry in each.node_selector.items()}
 
@@ -108,7 +113,7 @@ def _plainly_planned(case: Case) -> PlannedJob:
         return PlannedJob(case.trial(), None)
     if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
         return _Planner(case, {}).plan()
-    from ganger.queries.why.case.kueue.placing import as_admitted, placings_of
+    from ganger.why.case.kueue.placing import as_admitted, placings_of
 
     return _Planner(as_admitted(queued), placings_of(queued)).plan()
 
@@ -169,7 +174,7 @@ class _Planner:
         self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), self._owned()))
         for root in self._job.groups:
             if root.foreign:
-                from ganger.queries.why.trial.own_rules import resolve_aliases
+                from ganger.why.trial.own_rules import resolve_aliases
 
                 resolve_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
         state = self._trial.state
@@ -205,7 +210,9 @@ class _Planner:
         """What the templates require of `ganger schedule`. A queue would turn that into selectors."""
         required: list[Required] = []
         for role in () if self._state.observed is None or self._placings else roles:
-            from ganger.live.foreign.gang_members import is_ours  # a simulated cluster loads no adapter
+            from ganger.domain.observing.gangs.gang_members import (
+                is_ours,
+            )  # a simulated cluster loads no adapter
 
             metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
             if is_ours(spec.get("schedulerName"), self._state.schedules):
@@ -380,7 +387,7 @@ def own_gang_of(top: JobPart) -> OwnGang | None:
 
 
 def _names_gang(pods: Manifest) -> bool:
-    from ganger.live.foreign.registry import ADAPTERS
+    from ganger.domain.workloads.foreign.registry import ADAPTERS
 
     pod = read_as(
         {"metadata": {"name": "pod", "labels": pods["labels"], "annotations": pods["annotations"]}}, KeptPod
@@ -391,7 +398,7 @@ def _names_gang(pods: Manifest) -> bool:
 def _is_of_queue(state: State, gate: str) -> bool:
     if state.observed is None and not state.read_objects:
         return False  # no queue runs here that would remove it
-    from ganger.live.foreign.registry import ADAPTERS
+    from ganger.domain.workloads.foreign.registry import ADAPTERS
 
     return any(system.owns_gate(gate) for system in ADAPTERS)
 

@@ -4,17 +4,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ganger.domain.explaining.figures import CauseKind, Gate
-from ganger.domain.explaining.setbacks import end_of_pause, end_of_pause_in_event, refusal_of_binding
-from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
-from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
-from ganger.domain.state.objects import Pod
-from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import unread_for_devices
-from ganger.live.advising.same_cause import causes_in
-from ganger.live.advising.scheduler_verdicts import (
+from ganger.advising.scheduler_verdicts import (
     HasManifests,
     Refusal,
     is_admitted,
@@ -22,14 +12,24 @@ from ganger.live.advising.scheduler_verdicts import (
     refusal_of,
     system_of,
 )
-from ganger.live.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.read_kinds.events import events_about
-from ganger.live.reporters.binder import is_refused_binding
-from ganger.queries.why.case.pending_pods import PendingPods
+from ganger.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
+from ganger.domain.describing.figures import CauseKind, Gate
+from ganger.domain.describing.setbacks import end_of_pause, end_of_pause_in_event, refusal_of_binding
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
+from ganger.domain.state.unread_claims import unread_for_devices
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.events import events_about
+from ganger.domain.workloads.reporters.binder import is_refused_binding
+from ganger.why.case.pending_pods import PendingPods
+from ganger.why.case.same_cause import causes_in
 
 if TYPE_CHECKING:
-    from ganger.live.foreign.adapter import Adapter
+    from ganger.domain.workloads.foreign.adapter import Adapter
 
 
 class Reported:
@@ -141,7 +141,7 @@ class Reported:
         """The system that does not let it have Pods yet, or does not let these be scheduled."""
         if self.state.observed is None:
             return None
-        from ganger.live.foreign.registry import ADAPTERS
+        from ganger.domain.workloads.foreign.registry import ADAPTERS
 
         gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
         if gates:

@@ -7,8 +7,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
+from ganger.why.explaining.analysis import RootCause
 
 _SIGNS: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",

@@ -10,21 +10,21 @@ from functools import cached_property
 
 from msgspec.structs import replace
 
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
-from ganger.domain.explaining.detail.levels import decided_again
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.figures import VerdictKind
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.queue import LastOutcome
-from ganger.queries.past.past_cluster import PastCluster, with_details
-from ganger.queries.why.case.dry_run import DryRun
-from ganger.queries.why.case.pending_pods import PendingPods
-from ganger.queries.why.case.reported import Reported
-from ganger.queries.why.trial.dry_run_scheduler import SharedCopy
+from ganger.why.case.dry_run import DryRun
+from ganger.why.case.pending_pods import PendingPods
+from ganger.why.case.reported import Reported
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.detail.attempt_again import RepeatedAttempt
+from ganger.why.explaining.detail.levels import decided_again
+from ganger.why.explaining.explain import explain
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
+from ganger.why.past_cluster import PastCluster, with_details
+from ganger.why.trial.dry_run_scheduler import SharedCopy
 
 
 class Standing(enum.Enum):

@@ -14,15 +14,15 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.manifests import sections_of
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.observing.verdicts import GATED
-from ganger.live.read_kinds.event_reasons import PROGRESS, ROUTINE, is_eviction
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.objects import object_of
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.manifests import sections_of
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.domain.workloads.read_kinds.event_reasons import PROGRESS, ROUTINE, is_eviction
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.why.case.case import Case
 
 _RECENT_US: Final = 600 * SECOND
 _BAD_IF_TRUE: Final = re.compile(
@@ -58,7 +58,7 @@ def warnings_about(case: Case) -> list[Warned]:
 
 
 def _of_controllers(case: Case) -> Iterator[Warned]:
-    from ganger.live.observing.memberships import also_called
+    from ganger.domain.observing.gangs.memberships import also_called
 
     job = case.job
     made = max((pod.created_us for pod in job.pods), default=0)

@@ -5,8 +5,8 @@ from collections.abc import Iterable
 from typing import ClassVar
 
 from ganger.domain.findings.finding import Finding
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.why.case.case import Case
 
 
 class Check(ABC):

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_forbidden, own_namespaces
+from ganger.domain.workloads.read_scope import is_forbidden, own_namespaces
 
 _ABOUT_NODES: Final = re.compile(r"kubectl (?:\w+ nodes?\b|cordon|uncordon|drain)")
 _CHANGES_NODES: Final = re.compile(r"kubectl (?:(?:label|patch|taint) nodes?\b|cordon|uncordon|drain)")

@@ -4,6 +4,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from ganger.advising.unread_objects import gone_nodes
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Ref
@@ -11,11 +12,10 @@ from ganger.domain.kube import node_readiness
 from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_objects import gone_nodes
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
 from ganger.worker.cluster import Cluster
 
 _PROVIDES: Final = re.compile(r"driver|plugin|toolkit")

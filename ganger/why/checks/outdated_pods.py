@@ -17,12 +17,12 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.owners import Maker
-from ganger.live.jobs.reader import JobPart, is_active, role_index
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.started import runs
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.reader import JobPart, is_active, role_index
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.checks.started import runs
 
 _REVISION: Final = "controller-revision-hash"
 _MOST_PODS: Final = 20

@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.started import enough_are_bound
+from ganger.why.case.case import Case
+from ganger.why.checks.started import enough_are_bound
 
 _NOT_WAITING: Final = frozenset(
     (

@@ -9,8 +9,8 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.live.jobs.view import JobView
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.why.case.case import Case
 
 LONGEST_REPLACEMENT_US: Final = 600 * SECOND
 """How long a controller that is well may back off before it replaces a Pod."""

@@ -9,12 +9,12 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.operators import Operator
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.controller.operators import OF_KUBERNETES, logs_of, operator_of, operator_pod
-from ganger.queries.why.checks.node_health import is_running
+from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.checks.controller.operators import OF_KUBERNETES, logs_of, operator_of, operator_pod
+from ganger.why.checks.node_health import is_running
 
 _OTHER_PROGRAMS: Final = re.compile(r"scheduler|autoscaler|karpenter|binder")
 

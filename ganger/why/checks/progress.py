@@ -4,9 +4,9 @@ from typing import Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import condition_of, stored_workload
-from ganger.queries.why.checks.controller.parts import metadata_of
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import condition_of, stored_workload
+from ganger.why.checks.controller.parts import metadata_of
 
 _PATIENCE_US: Final = 300 * SECOND
 """A program that is well needs seconds."""

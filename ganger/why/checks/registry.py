@@ -5,7 +5,7 @@ from importlib import import_module
 from typing import Final
 
 from ganger.domain.findings.finding import Stage
-from ganger.queries.why.checks.check import Check
+from ganger.why.checks.check import Check
 
 _MODULES: Final[dict[Stage, tuple[str, ...]]] = {
     Stage.CONTROLLER: (

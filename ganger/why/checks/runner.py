@@ -5,21 +5,21 @@ from itertools import chain
 
 from msgspec.structs import replace
 
+from ganger.advising.not_judged import QUOTA
+from ganger.advising.unread_kinds import how_to_get
+from ganger.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import plural
-from ganger.live.advising.missing_rights import is_forbidden
-from ganger.live.advising.not_judged import QUOTA
-from ganger.live.advising.unread_kinds import how_to_get
-from ganger.live.advising.unread_objects import NO_PODS, has_read_pods
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
-from ganger.queries.why.checks.outdated_pods import with_outdated_pods
-from ganger.queries.why.checks.queue.by_objects import passes_gang_queue
-from ganger.queries.why.checks.shared_checks import results_of
-from ganger.queries.why.checks.started import has_started
+from ganger.domain.workloads.read_scope import is_forbidden
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.forbidden_commands import without_forbidden_commands
+from ganger.why.checks.outdated_pods import with_outdated_pods
+from ganger.why.checks.queue.by_objects import passes_gang_queue
+from ganger.why.checks.shared_checks import results_of
+from ganger.why.checks.started import has_started
 
 
 def findings_of(case: Case) -> list[Finding]:

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience, joined
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.equal_jobs import first_equal, may_have_equals, pods_in_turn
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.registry import checks_of
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
+from ganger.why.case.case import Case
+from ganger.why.case.equal_jobs import first_equal, may_have_equals, pods_in_turn
+from ganger.why.checks.check import Check
+from ganger.why.checks.registry import checks_of
 
 Results: TypeAlias = dict[Check, Sequence[Finding]]
 """The checks that apply to a job, in their order, with their findings. No last resort has run yet."""

@@ -14,12 +14,12 @@ from ganger.domain.jobs import life
 from ganger.domain.jobs.minimum import fewest_pods, pods_lacking
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.reader import Progress
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.kubelet import ContainerReport, containers_in
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.cron_runs import may_miss_runs
-from ganger.queries.why.checks.node_health import is_lost
+from ganger.domain.workloads.jobs.reader import Progress
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.reporters.kubelet import ContainerReport, containers_in
+from ganger.why.case.case import Case
+from ganger.why.case.cron_runs import may_miss_runs
+from ganger.why.checks.node_health import is_lost
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What blocks Pods at these stages does not count once a gang has its minimum."""

@@ -5,19 +5,19 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
+from ganger.advising.unjudged_reasons import known_reasons
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import NODE
-from ganger.live.advising.missing_rights import is_forbidden
-from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS
-from ganger.live.advising.same_cause import causes_in
-from ganger.live.advising.unjudged_reasons import known_reasons
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.case.warnings import warnings_about
-from ganger.queries.why.checks.scheduling.placement_words import its_pods
-from ganger.queries.why.checks.started import has_started
+from ganger.domain.workloads.read_scope import is_forbidden
+from ganger.why.case.case import Case
+from ganger.why.case.same_cause import causes_in
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.case.warnings import warnings_about
+from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.started import has_started
 
 _NEXT_STEPS: Final = {
     CauseKind.RESOURCES: "request less of what is insufficient, or ask your administrator for capacity",
@@ -34,7 +34,7 @@ _FOR_POD_SLOTS: Final = "remove Pods that are not needed, or ask your administra
 def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings` for a reader. A trial cannot see a message end, so remedies are tested without this step."""
     if findings and findings[0].code == "controller.notResumed" and not case.job.groups:
-        from ganger.queries.why.checks.unread_workload import with_warning_of_workload
+        from ganger.why.checks.unread_workload import with_warning_of_workload
 
         return [with_warning_of_workload(case, findings[0]), *findings[1:]]
     doubt = _main_doubt(findings)
@@ -65,7 +65,7 @@ def _main_doubt(findings: Sequence[Finding]) -> Finding | None:
 
 def _refusal(case: Case, doubt: Finding) -> Finding | None:
     """The words of its scheduler, unless they say nothing, or the cluster has changed since."""
-    from ganger.live.foreign.registry import is_vague
+    from ganger.domain.workloads.foreign.registry import is_vague
 
     unit, said = case.unit, doubt.said
     if unit is None or said is None or said != unit.reported.said or is_vague(said.message):
@@ -89,7 +89,7 @@ def _step_for(reasons: Sequence[str]) -> str:
 
 
 def _warning(case: Case, doubt: Finding) -> Finding | None:
-    from ganger.live.foreign.registry import is_vague
+    from ganger.domain.workloads.foreign.registry import is_vague
 
     for about, said, may_be_cause in case.once(warnings_about):
         if may_be_cause and said.message and not is_vague(said.message):

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.why.case.case import Case
 
 
 def with_warning_of_workload(case: Case, waiting: Finding) -> Finding:

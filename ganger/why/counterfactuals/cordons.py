@@ -3,10 +3,6 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import of_pods, together
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
-from ganger.domain.explaining.misfits.closed_nodes import closed_domains_of
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts
@@ -17,6 +13,10 @@ from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.changes import of_pods, together
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
+from ganger.why.explaining.misfits.closed_nodes import closed_domains_of
 
 _MOST_NODES = 64
 _MOST_TAINTS = 8

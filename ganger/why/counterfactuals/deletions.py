@@ -7,14 +7,14 @@ from itertools import islice
 
 import msgspec
 
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.deadlines import soonest_first
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 _MOST = 64
 """So many jobs of each sort are tried first."""

@@ -3,15 +3,15 @@
 from collections.abc import Iterator, Sequence
 from itertools import count, islice
 
-from ganger.domain.counterfactuals.changes import of_pods, subject_of, together
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import named, number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.state import State
+from ganger.why.counterfactuals.changes import of_pods, subject_of, together
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 _MOST = 256
 """No more Pods than that are created."""

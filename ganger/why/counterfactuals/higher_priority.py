@@ -6,14 +6,14 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import of_pods, unchanged
-from ganger.domain.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
-from ganger.domain.explaining.figures import title
+from ganger.domain.describing.figures import title
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
+from ganger.why.counterfactuals.changes import of_pods, unchanged
+from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 
 class _Class(NamedTuple):

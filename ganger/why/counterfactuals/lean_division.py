@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from ganger.domain.admission.configuration.write import configuration_of
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import COMPOSITE
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 
 def divide_lean(context: SearchContext, prover: Prover) -> Iterator[Remedy]:

@@ -4,14 +4,14 @@ from collections.abc import Callable, Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import of_pods, unchanged
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group
+from ganger.why.counterfactuals.changes import of_pods, unchanged
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 
 class _Rule(NamedTuple):

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from functools import partial
 
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 _FIELDS = {POD_GROUP: "minCount", "CompositePodGroup": "minGroupCount"}
 _MOST_GROUPS = 8

@@ -8,14 +8,6 @@ from itertools import count, islice
 from operator import add, or_
 from typing import Final, NamedTuple
 
-from ganger.domain.counterfactuals.claims.node_drivers import NodeDrivers
-from ganger.domain.counterfactuals.cordons import remove_cordon, remove_problem_taints
-from ganger.domain.counterfactuals.node_labels import labels_for
-from ganger.domain.counterfactuals.protected_pods import is_on_every_node
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.shortfall import RoomShortfall
-from ganger.domain.counterfactuals.trials import Prover
-from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
@@ -28,6 +20,14 @@ from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
 from ganger.domain.state.asks import fewest_lacking
 from ganger.domain.volumes.topology import ZONE
+from ganger.why.counterfactuals.claims.node_drivers import NodeDrivers
+from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
+from ganger.why.counterfactuals.node_labels import labels_for
+from ganger.why.counterfactuals.protected_pods import is_on_every_node
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.shortfall import RoomShortfall
+from ganger.why.counterfactuals.trials import Prover
+from ganger.why.explaining.topology_domains import kind_of_domain
 
 _MOST_TESTED: Final = 5_000
 """The size of the largest cluster that Kubernetes supports. No trial adds more nodes than that."""

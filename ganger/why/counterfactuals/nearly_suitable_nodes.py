@@ -2,15 +2,15 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.counterfactuals.changes import together
-from ganger.domain.counterfactuals.cordons import can_reopen, reopen_some, uncordon_some
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.misfits.nearly_suitable import NearNode, Suitability
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.changes import together
+from ganger.why.counterfactuals.cordons import can_reopen, reopen_some, uncordon_some
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
+from ganger.why.explaining.misfits.nearly_suitable import NearNode, Suitability
 
 _MOST_NODES = 16
 

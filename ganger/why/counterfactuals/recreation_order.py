@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.counterfactuals.changes import unchanged
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import pods_named
+from ganger.why.counterfactuals.changes import unchanged
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 _MOST_SHAPES = 4
 

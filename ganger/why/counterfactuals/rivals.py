@@ -12,7 +12,6 @@ from functools import cached_property, reduce
 
 import numpy as np
 
-from ganger.domain.counterfactuals.any_order import Amounts, FreeNode, places_left
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -26,6 +25,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod, PodStage
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
+from ganger.why.counterfactuals.any_order import Amounts, FreeNode, places_left
 
 
 def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, Demand]]:

@@ -5,10 +5,6 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import as_asked
-from ganger.domain.counterfactuals.claims.waiting_claims import WaitingClaims
-from ganger.domain.counterfactuals.protected_pods import ProtectedPods
-from ganger.domain.counterfactuals.shortfall import RoomShortfall
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
@@ -17,6 +13,10 @@ from ganger.domain.state.asks import fewest_lacking
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.why.counterfactuals.changes import as_asked
+from ganger.why.counterfactuals.claims.waiting_claims import WaitingClaims
+from ganger.why.counterfactuals.protected_pods import ProtectedPods
+from ganger.why.counterfactuals.shortfall import RoomShortfall
 
 
 class OtherJob(NamedTuple):

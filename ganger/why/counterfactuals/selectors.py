@@ -5,14 +5,14 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import of_pods
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.label_difference import label_difference
 from ganger.domain.kube.node_selectors import Requirement, equality, selector_text, term_of
 from ganger.domain.kube.pod_affinity import REQUIRED
+from ganger.why.counterfactuals.changes import of_pods
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 
 def correct_selector(context: SearchContext, prover: Prover) -> Iterator[Remedy]:

@@ -9,9 +9,6 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
-from ganger.domain.counterfactuals.changes import of_pods, unchanged
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.creation.containers import amount_of, containers_of, stated
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Remedy
@@ -24,6 +21,9 @@ from ganger.domain.kube.resources import (
     quantity_of,
 )
 from ganger.domain.state.objects import Pod
+from ganger.why.counterfactuals.changes import of_pods, unchanged
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 _MOST_SHAPES = 4
 _MEBI = 2**20

@@ -13,7 +13,7 @@ from ganger.domain.kube import kinds
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
-from ganger.queries.disagreements.plain_manifests import Manifest, plain_object
+from ganger.why.disagreements.plain_manifests import Manifest, plain_object
 
 _ANNOTATIONS: Final = (BIND_COMPLETED, SELECTED_NODE)
 

@@ -5,25 +5,25 @@ from itertools import chain, takewhile
 
 import msgspec
 
+from ganger.advising.adviser import finding_digest
+from ganger.advising.logged_advice import advice_in
+from ganger.advising.scheduler_verdicts import messages_about, refusal_of
+from ganger.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
+from ganger.advising.unjudged_reasons import unjudged_reasons_for
+from ganger.domain.describing.advice import advice_on_binding
+from ganger.domain.describing.event_summaries import finding_in
 from ganger.domain.errors import BadRequest
-from ganger.domain.explaining.event_summaries import finding_in
-from ganger.domain.explaining.waiting.advice import advice_on_binding
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.adviser import finding_digest
-from ganger.live.advising.logged_advice import advice_in
-from ganger.live.advising.missing_rights import is_list
-from ganger.live.advising.scheduler_verdicts import messages_about, refusal_of
-from ganger.live.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
-from ganger.live.advising.unjudged_reasons import unjudged_reasons_for
-from ganger.queries.disagreements.plain_manifests import Manifest
-from ganger.queries.disagreements.smallest_example import smallest_example
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.trial.dry_run_scheduler import DryRunScheduler
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.read_scope import is_list
+from ganger.history.times.moments import Moment
+from ganger.why.disagreements.plain_manifests import Manifest
+from ganger.why.disagreements.smallest_example import smallest_example
+from ganger.why.trial.dry_run_scheduler import DryRunScheduler
+from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster, first_state
 from ganger.worker.object_views import record_of
 

@@ -15,8 +15,8 @@ from collections.abc import Callable, Collection, Sequence
 from itertools import count
 from typing import Final
 
+from ganger.domain.describing.advice import advice_again
 from ganger.domain.errors import Refused
-from ganger.domain.explaining.waiting.advice import advice_again
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.log.events import Advised, Event
 from ganger.domain.nodes.topology_counts import topology_counts
@@ -24,8 +24,8 @@ from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.queries.disagreements.claim_manifests import device_manifests, volume_manifests, with_claims
-from ganger.queries.disagreements.plain_manifests import (
+from ganger.why.disagreements.claim_manifests import device_manifests, volume_manifests, with_claims
+from ganger.why.disagreements.plain_manifests import (
     Manifest,
     plain_group,
     plain_node,

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.explaining.figures import (
+from ganger.domain.describing.figures import (
     Attempt,
     Capacity,
     Cause,

@@ -4,21 +4,9 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
-from ganger.domain.explaining.misfits.closed_nodes import closed_clauses, closed_domains_of
-from ganger.domain.explaining.misfits.nearly_suitable import (
-    clauses,
-    suitability,
-    waiting_pod,
-)
-from ganger.domain.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of
-from ganger.domain.explaining.next_try import missing_below
-from ganger.domain.explaining.question import Question
-from ganger.domain.explaining.recorded_attempt import names
-from ganger.domain.explaining.topology_domains import best_domain, domains_line, kind_of_domain
-from ganger.domain.explaining.uncounted_members import uncounted
+from ganger.domain.describing.figures import CauseKind
+from ganger.domain.describing.next_try import missing_below
+from ganger.domain.describing.uncounted_members import uncounted
 from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import readable
@@ -28,6 +16,18 @@ from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.state.group_forest import Chain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import RootCause
+from ganger.why.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
+from ganger.why.explaining.misfits.closed_nodes import closed_clauses, closed_domains_of
+from ganger.why.explaining.misfits.nearly_suitable import (
+    clauses,
+    suitability,
+    waiting_pod,
+)
+from ganger.why.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of
+from ganger.why.explaining.question import Question
+from ganger.why.explaining.recorded_attempt import names
+from ganger.why.explaining.topology_domains import best_domain, domains_line, kind_of_domain
 
 _OF_CLAIMS = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)
 

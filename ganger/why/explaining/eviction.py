@@ -2,9 +2,9 @@
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.figures import Eviction
-from ganger.domain.explaining.question import Question
+from ganger.domain.describing.figures import Eviction
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.why.explaining.question import Question
 
 
 def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:

@@ -8,15 +8,15 @@ of a Pod.
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
-from ganger.domain.explaining.groups import explain_group
-from ganger.domain.explaining.other_kinds import explain_kept, explain_node
-from ganger.domain.explaining.pods import explain_pod
-from ganger.domain.explaining.question import Binding, Evicted, Question, ref_of
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt, attempt_part
+from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.groups import explain_group
+from ganger.why.explaining.other_kinds import explain_kept, explain_node
+from ganger.why.explaining.pods import explain_pod
+from ganger.why.explaining.question import Binding, Evicted, Question, ref_of
+from ganger.why.explaining.recorded_attempt import RecordedAttempt, attempt_part
 
 
 def attempt_at(state: State, kind: str, key: str) -> int | None:

@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.log.events import GroupFinding, ShapeFinding
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
 
 REFUSED_BY = ("Unschedulable", "Error")
 

@@ -5,12 +5,17 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.eviction import eviction_part
-from ganger.domain.explaining.figures import OnNode
-from ganger.domain.explaining.misfits.member_outcomes import given_up
-from ganger.domain.explaining.next_try import next_step_of
-from ganger.domain.explaining.question import (
+from ganger.domain.describing.figures import OnNode
+from ganger.domain.describing.member_outcomes import given_up
+from ganger.domain.describing.next_try import next_step_of
+from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.domain.kube.wording import number_of, pods_named, so_many
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.eviction import eviction_part
+from ganger.why.explaining.question import (
     Question,
     ended_below,
     group_verdict,
@@ -19,14 +24,9 @@ from ganger.domain.explaining.question import (
     ref_of,
     refused,
 )
-from ganger.domain.explaining.recorded_attempt import attempt_part, finding_of, names, refused_shapes
-from ganger.domain.explaining.trees import in_tree
-from ganger.domain.explaining.waiting.assumed_pods import assumed_below, binding_note, members_on_nodes
-from ganger.domain.kube.times import rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import number_of, pods_named, so_many
-from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.domain.state.state import State
+from ganger.why.explaining.recorded_attempt import attempt_part, finding_of, names, refused_shapes
+from ganger.why.explaining.trees import in_tree
+from ganger.why.explaining.waiting.assumed_pods import assumed_below, binding_note, members_on_nodes
 
 
 def explain_group(question: Question, group: Group) -> Analysis:

@@ -5,9 +5,7 @@ Kubernetes' texts have the two values, but no names.
 
 from collections.abc import Sequence
 
-from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.scheduling.branches import pending_in
 from ganger.domain.scheduling.homogeneity import LEVELS, Rule, bound_in_order, disagreement
@@ -15,6 +13,8 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import RootCause
+from ganger.why.explaining.topology_domains import kind_of_domain
 
 
 def cause_of_error(state: State, entity: Entity, broken: Rule) -> RootCause | None:

@@ -1,9 +1,6 @@
 """Explains nodes, and kinds of objects that are not scheduled."""
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.figures import Capacity, OnNode, VerdictKind
-from ganger.domain.explaining.question import Question, ref_of
-from ganger.domain.explaining.volumes.unbound import binding_of
+from ganger.domain.describing.figures import Capacity, OnNode, VerdictKind
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.taints import written
@@ -11,6 +8,9 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.state.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.question import Question, ref_of
+from ganger.why.explaining.volumes.unbound import binding_of
 
 
 def explain_node(question: Question, record: NodeRecord) -> Analysis:

@@ -2,25 +2,25 @@
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.causes import cause_of_misfit
-from ganger.domain.explaining.eviction import eviction_part
-from ganger.domain.explaining.figures import OnNode, VerdictKind
-from ganger.domain.explaining.misfits.member_outcomes import shape_outcomes
-from ganger.domain.explaining.next_try import next_step_of
-from ganger.domain.explaining.question import Question, in_queue, quorum_part, ref_of, refused
-from ganger.domain.explaining.recorded_attempt import (
-    attempt_part,
-    names,
-    refused_shapes,
-)
-from ganger.domain.explaining.trees import in_tree
-from ganger.domain.explaining.waiting.assumed_pods import binding_note
+from ganger.domain.describing.figures import OnNode, VerdictKind
+from ganger.domain.describing.member_outcomes import shape_outcomes
+from ganger.domain.describing.next_try import next_step_of
 from ganger.domain.kube.messages import GATED_MESSAGE, successfully_assigned
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.causes import cause_of_misfit
+from ganger.why.explaining.eviction import eviction_part
+from ganger.why.explaining.question import Question, in_queue, quorum_part, ref_of, refused
+from ganger.why.explaining.recorded_attempt import (
+    attempt_part,
+    names,
+    refused_shapes,
+)
+from ganger.why.explaining.trees import in_tree
+from ganger.why.explaining.waiting.assumed_pods import binding_note
 
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)
 

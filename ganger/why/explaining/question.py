@@ -6,10 +6,8 @@ from typing import NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.devices.unusable_claims import cause_of_claim_gate
-from ganger.domain.explaining.figures import Gate, LogMoment, ObjectRef, Quorum, VerdictKind
-from ganger.domain.explaining.next_try import (
+from ganger.domain.describing.figures import Gate, LogMoment, ObjectRef, Quorum, VerdictKind
+from ganger.domain.describing.next_try import (
     awaited_victims,
     line_of,
     missing,
@@ -17,20 +15,22 @@ from ganger.domain.explaining.next_try import (
     next_try_us,
     woken_by,
 )
-from ganger.domain.explaining.proofs.feasibility import feasibility
-from ganger.domain.explaining.recorded_attempt import (
-    RecordedAttempt,
-    attempt_part,
-    finding_of,
-    preemption_part,
-)
-from ganger.domain.explaining.waiting.assumed_pods import assumed_below
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.devices.unusable_claims import cause_of_claim_gate
+from ganger.why.explaining.proofs.feasibility import feasibility
+from ganger.why.explaining.recorded_attempt import (
+    RecordedAttempt,
+    attempt_part,
+    finding_of,
+    preemption_part,
+)
+from ganger.why.explaining.waiting.assumed_pods import assumed_below
 
 
 class Binding(NamedTuple):

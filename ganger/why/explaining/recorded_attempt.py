@@ -5,17 +5,17 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.analysis import RefusedShape
-from ganger.domain.explaining.figures import Attempt, Figures, Preemption, Reason, Shape
-from ganger.domain.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
-from ganger.domain.explaining.misfits.obstacles import obstacles
-from ganger.domain.explaining.topology_domains import domain_of
+from ganger.domain.describing.figures import Attempt, Figures, Preemption, Reason, Shape
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import RefusedShape
+from ganger.why.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
+from ganger.why.explaining.misfits.obstacles import obstacles
+from ganger.why.explaining.topology_domains import domain_of
 
 
 class RecordedAttempt(NamedTuple):

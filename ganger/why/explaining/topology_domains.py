@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from ganger.domain.explaining.figures import Placement
+from ganger.domain.describing.figures import Placement
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.readable_amounts import readable_pair
 from ganger.domain.kube.resources import quantity_of, shortage

@@ -4,19 +4,19 @@ from collections import Counter
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis, RootCause
-from ganger.domain.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
-from ganger.domain.explaining.figures import Placement, TreeNode, VerdictKind
-from ganger.domain.explaining.findings_by_group import REFUSED_BY, FindingsByGroup, found_in
-from ganger.domain.explaining.members_that_differ import cause_of_error
-from ganger.domain.explaining.misfits.why_none_fits import short_of
-from ganger.domain.explaining.question import Question, ended_below, group_verdict, quorum_part
-from ganger.domain.explaining.topology_domains import domains_line, placements_part
+from ganger.domain.describing.figures import Placement, TreeNode, VerdictKind
 from ganger.domain.log.events import GroupFinding
 from ganger.domain.scheduling.homogeneity import Rule
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import LastOutcome
+from ganger.why.explaining.analysis import Analysis, RootCause
+from ganger.why.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
+from ganger.why.explaining.findings_by_group import REFUSED_BY, FindingsByGroup, found_in
+from ganger.why.explaining.members_that_differ import cause_of_error
+from ganger.why.explaining.misfits.why_none_fits import short_of
+from ganger.why.explaining.question import Question, ended_below, group_verdict, quorum_part
+from ganger.why.explaining.topology_domains import domains_line, placements_part
 
 _ENOUGH = "has its minimum, further members do not fit"
 

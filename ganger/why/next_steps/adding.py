@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.forbidden_commands import without_forbidden_commands
-from ganger.queries.why.checks.started import has_started
-from ganger.queries.why.checks.told_cause import with_told_cause
+from ganger.why.case.case import Case
+from ganger.why.checks.forbidden_commands import without_forbidden_commands
+from ganger.why.checks.started import has_started
+from ganger.why.checks.told_cause import with_told_cause
 
 
 def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
@@ -23,7 +23,7 @@ def _with_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     causes = [each for each in found if (each.is_blocking or each.needs_change) and not each.repeats]
     if any(not one.is_not_enough for each in found for one in each.remedies):
         return found
-    from ganger.queries.why.next_steps.by_code import STEPS, step_for, step_for_doubt
+    from ganger.why.next_steps.by_code import STEPS, step_for, step_for_doubt
 
     if (main := found[0]).status is Effect.UNKNOWN:
         is_told = with_told_cause(case, found)[0].status is not Effect.UNKNOWN  # that cause has its own step
@@ -42,12 +42,12 @@ def _own_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
     if finding.code in ("scheduling.resources", "scheduling.room", "scheduling.topology"):
-        from ganger.queries.why.next_steps.pod_slots import steps_for_pod_slots
+        from ganger.why.next_steps.pod_slots import steps_for_pod_slots
 
         if steps := steps_for_pod_slots(case, finding):
             return steps
     if finding.code in ("scheduling.volumes", "scheduling.room") and case.state.volumes.claims:
-        from ganger.queries.why.next_steps.volume_claims import steps_for_claims
+        from ganger.why.next_steps.volume_claims import steps_for_claims
 
         return steps_for_claims(case)
     return ()

@@ -8,16 +8,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
-from ganger.live.advising.missing_rights import ASK_A_SERVER, forbidden_resources
-from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.controller.operators import logs_of
-from ganger.queries.why.checks.controller.parts import failed_probe, look_at
-from ganger.queries.why.checks.program_logs import checking_program, log_step, program_of
-from ganger.queries.why.checks.progress import unless_settled
+from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
+from ganger.why.case.case import Case
+from ganger.why.checks.controller.operators import logs_of
+from ganger.why.checks.controller.parts import failed_probe, look_at
+from ganger.why.checks.program_logs import checking_program, log_step, program_of
+from ganger.why.checks.progress import unless_settled
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
 _IN_LOG: Final = ""

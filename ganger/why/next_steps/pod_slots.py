@@ -3,11 +3,11 @@
 from collections import Counter
 from itertools import islice
 
-from ganger.domain.explaining.misfits.nearly_suitable import suitability_for
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.planned_pods import planned
-from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods
+from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import planned
+from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
+from ganger.why.explaining.misfits.nearly_suitable import suitability_for
 
 _MOST_SHAPES = 4
 

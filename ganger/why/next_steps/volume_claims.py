@@ -17,8 +17,8 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.unread_claims import never_read
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.matching import available_volumes
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods
+from ganger.why.case.case import Case
+from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 
 def steps_for_claims(case: Case) -> list[Remedy]:

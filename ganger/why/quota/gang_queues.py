@@ -11,12 +11,12 @@ from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Q
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import ceiling
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.queues.gang_queues import GangQueueReader
-from ganger.live.queues.kai import KAI_QUEUES, NO_PAST_USE
-from ganger.live.queues.kai_shares import shares_in
-from ganger.live.queues.volcano import VOLCANO_QUEUES
-from ganger.queries.quota.listing import (
+from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.queues.gang_queues import GangQueueReader
+from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE
+from ganger.domain.workloads.queues.kai_shares import shares_in
+from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+from ganger.why.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,
     QuotaJob,

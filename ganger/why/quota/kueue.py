@@ -13,10 +13,10 @@ from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
-from ganger.live.queues.kueue.reading import kueue_reading
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.past.admissions import job_of_workload
-from ganger.queries.quota.listing import (
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.history.admissions import job_of_workload
+from ganger.why.quota.listing import (
     QueuesOfSystem,
     QuotaFigures,
     QuotaJob,

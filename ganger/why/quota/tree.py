@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import forbidden_resources
-from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
+from ganger.domain.workloads.read_scope import forbidden_resources
+from ganger.history.gaps import not_watched_at
+from ganger.why.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
 from ganger.worker.cluster import Cluster
 
 _QUEUE_KINDS: Final = (
@@ -71,8 +71,8 @@ def part_of(
 def _systems(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
     if state.observed is None:
         return []
-    from ganger.queries.quota.gang_queues import kai_queues, volcano_queues
-    from ganger.queries.quota.kueue import kueue_queues  # it loads the model of Kueue
+    from ganger.why.quota.gang_queues import kai_queues, volcano_queues
+    from ganger.why.quota.kueue import kueue_queues  # it loads the model of Kueue
 
     return [
         kueue_queues(state),

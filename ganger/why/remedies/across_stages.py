@@ -4,13 +4,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import together
-from ganger.domain.counterfactuals.more_nodes import add_nodes
-from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.findings.finding import Finding, Remedy, Stage
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.remedies.job_search import JobSearch
-from ganger.queries.why.remedies.judging import tested
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.changes import together
+from ganger.why.counterfactuals.more_nodes import add_nodes
+from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.why.remedies.job_search import JobSearch
+from ganger.why.remedies.judging import tested
 
 
 def quota_and_nodes(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:

@@ -12,10 +12,10 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.jobs.own_gang import MIN_COUNT, decides_own_group
-from ganger.live.jobs.readers.batch import BatchJobReader
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import LOWER_MINIMUM
+from ganger.domain.workloads.jobs.own_gang import MIN_COUNT, decides_own_group
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.why.case.case import Case
+from ganger.why.case.job_size import LOWER_MINIMUM
 
 _JOB = BatchJobReader.declared
 

@@ -3,19 +3,19 @@
 from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final
 
-from ganger.domain.counterfactuals.goal import goal_for
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.search_context import OtherJob, SearchContext
-from ganger.domain.counterfactuals.trials import TrialResult
-from ganger.domain.counterfactuals.would_help import Finder, HelpfulChanges, waiting_entity, what_helps
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.owners import owner_of
-from ganger.queries.why.trial.deadlines import interrupted_by
-from ganger.queries.why.trial.setbacks import relies_on_healing
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
+from ganger.why.counterfactuals.trials import TrialResult
+from ganger.why.counterfactuals.would_help import Finder, HelpfulChanges, waiting_entity, what_helps
+from ganger.why.trial.deadlines import interrupted_by
+from ganger.why.trial.setbacks import relies_on_healing
+from ganger.why.trial.trial import Trial
 from ganger.worker.object_views import SystemClass, as_stored, visible_of
 
 _EDITS_FOR_ONE_TRY: Final = 100

@@ -10,20 +10,19 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.changes import together
 from ganger.domain.creation.containers import containers_of
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.live.creation.as_created import as_created
-from ganger.live.jobs.reader import PodRole
-from ganger.live.jobs.viewing import view_of
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.edit_commands import commands_for
-from ganger.queries.why.case.job_edits import deleting, in_templates
-from ganger.queries.why.case.job_size import (
+from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.edit_commands import commands_for
+from ganger.why.case.job_edits import deleting, in_templates
+from ganger.why.case.job_size import (
     LOWER_MINIMUM,
     can_lower_group,
     fewer_pods,
@@ -31,11 +30,12 @@ from ganger.queries.why.case.job_size import (
     lower_own_minimum,
     lower_where_set,
 )
-from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job
-from ganger.queries.why.checks.awaited.ending_jobs import makes_room_for_itself
-from ganger.queries.why.checks.awaited.standstill import ending
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.remedies.groups_of_jobs import at_source
+from ganger.why.case.planned_pods import PlannedJob, is_about_job
+from ganger.why.checks.awaited.ending_jobs import makes_room_for_itself
+from ganger.why.checks.awaited.standstill import ending
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.counterfactuals.changes import together
+from ganger.why.remedies.groups_of_jobs import at_source
 
 
 def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:

@@ -2,21 +2,21 @@
 
 from functools import cached_property, partial
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.search_context import OtherJob
-from ganger.domain.counterfactuals.would_help import REPAIRS, SINGLE_CHANGES, Finder, HelpfulChanges
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Pod
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.planned_pods import is_about_job, planned, selected_by_queue
-from ganger.queries.why.checks.awaited.ending_jobs import can_end, ending_pods, running_job_of
-from ganger.queries.why.checks.scheduling.empty_nodes import to_fit_nodes
-from ganger.queries.why.remedies.help_search import help_on, preempting_others
-from ganger.queries.why.trial.published_holds import under_published_policy
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.case.case import Case
+from ganger.why.case.planned_pods import is_about_job, planned, selected_by_queue
+from ganger.why.checks.awaited.ending_jobs import can_end, ending_pods, running_job_of
+from ganger.why.checks.scheduling.empty_nodes import to_fit_nodes
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.search_context import OtherJob
+from ganger.why.counterfactuals.would_help import REPAIRS, SINGLE_CHANGES, Finder, HelpfulChanges
+from ganger.why.remedies.help_search import help_on, preempting_others
+from ganger.why.trial.published_holds import under_published_policy
+from ganger.why.trial.trial import Trial
 
 
 class JobSearch:

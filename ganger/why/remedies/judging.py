@@ -5,16 +5,16 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.planned_pods import is_about_job, planned
-from ganger.queries.why.checks.awaited.ending_jobs import fits_when_jobs_end, lasting_cause, may_only_wait
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.checks.scheduling.withheld_preemption import PAUSED
-from ganger.queries.why.trial.deadlines import interrupted_by
-from ganger.queries.why.trial.setbacks import relies_on_healing
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.planned_pods import is_about_job, planned
+from ganger.why.checks.awaited.ending_jobs import fits_when_jobs_end, lasting_cause, may_only_wait
+from ganger.why.checks.runner import findings_of
+from ganger.why.checks.scheduling.withheld_preemption import PAUSED
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.trial.deadlines import interrupted_by
+from ganger.why.trial.setbacks import relies_on_healing
 
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 
@@ -121,7 +121,7 @@ def _with_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
         keys += [each.workload for each in evicted if each.workload not in keys]
     if not keys:
         return remedy
-    from ganger.queries.why.remedies.job_remedies import with_victims
+    from ganger.why.remedies.job_remedies import with_victims
 
     pods = tuple(pod.key for key in keys for pod in queued.queues.pods_of(key))
     return with_victims(after, replace(remedy, evicts=pods), list(map(queued.job_of, keys)))

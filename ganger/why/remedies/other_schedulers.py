@@ -2,11 +2,11 @@
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.live.jobs.viewing import root_of
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
 
 
 def drops_unjudged(case: Case, remedy: Remedy) -> bool:
@@ -16,8 +16,8 @@ def drops_unjudged(case: Case, remedy: Remedy) -> bool:
     """
     if remedy.kind not in ("changeScheduler", "dropRequest") or case.state.observed is None:
         return False
-    from ganger.live.foreign.registry import ADAPTERS
-    from ganger.queries.why.case.planned_pods import planned
+    from ganger.domain.workloads.foreign.registry import ADAPTERS
+    from ganger.why.case.planned_pods import planned
 
     plan, state = planned(case), case.state
     pods = {pod.spec: pod for pod in (*case.job.pending, *plan.pods)}.values()
@@ -41,10 +41,10 @@ def within_its_queue(case: Case, remedy: Remedy) -> Remedy | None:
     unit, state, raises = case.unit, case.state, "raisePriority" in remedy.kind.split("+")
     if not (raises or remedy.evicts) or unit is None or unit.group is None or unit.reported.system is None:
         return remedy
-    from ganger.domain.counterfactuals.higher_priority import higher_priority_words
     from ganger.domain.quota.kai import is_preemptible, kai_overruns
-    from ganger.live.queues.kai import KAI_QUEUES
-    from ganger.live.queues.volcano import VOLCANO_QUEUES
+    from ganger.domain.workloads.queues.kai import KAI_QUEUES
+    from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+    from ganger.why.counterfactuals.higher_priority import higher_priority_words
 
     reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(unit.reported.system.system)
     if reader is None or any(pod.spec.scheduler in state.schedules for pod in unit.pods):

@@ -4,12 +4,12 @@ import re
 from collections.abc import Iterator, Sequence
 
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.owners import owner_of
-from ganger.live.jobs.viewing import root_of
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.queries.observed_preemptions import lost_pods, preemption_of_group
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.history.observed_preemptions import lost_pods, preemption_of_group
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.kueue.lookup import queued_workload
 
 
 def has_preempted_it(case: Case, pods: Sequence[Pod]) -> bool:

@@ -9,7 +9,6 @@ from typing import Final, NamedTuple, Protocol
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.finding import (
     BEFORE_NODES_CODES,
@@ -22,12 +21,13 @@ from ganger.domain.findings.finding import (
     Stage,
 )
 from ganger.domain.findings.harm import SMALLER, ranked_remedies
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.ending_jobs import Waiting, may_only_wait, runs_in_turn
-from ganger.queries.why.remedies.judging import cannot_start, tested, through_other_stages
-from ganger.queries.why.remedies.other_schedulers import drops_unjudged, within_its_queue
-from ganger.queries.why.remedies.side_effects import with_side_effects
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import Waiting, may_only_wait, runs_in_turn
+from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.why.remedies.judging import cannot_start, tested, through_other_stages
+from ganger.why.remedies.other_schedulers import drops_unjudged, within_its_queue
+from ganger.why.remedies.side_effects import with_side_effects
 
 _NOT_BY_ROOM: Final = ("scheduling.wouldNotBind", "scheduling.neededMember", "scheduling.memberStuck")
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
@@ -131,7 +131,7 @@ class _RemedyTests:
         if findings and cannot_start(case, findings):
             return [each.without_wait() for each in findings]
         if may_only_wait(findings) and not self._waits_for_stuck_member():
-            from ganger.queries.why.remedies.waiting import search_wait
+            from ganger.why.remedies.waiting import search_wait
 
             with self._searching("jobs to wait for"):
                 self._waiting, wait = search_wait(case, findings, self._budget)
@@ -161,7 +161,7 @@ class _RemedyTests:
         raises = (each for finding in findings for each in finding.remedies if _is_enough_more(each))
         if cause is None or any(each.proved or not self._not_tried for each in raises):
             return findings
-        from ganger.queries.why.remedies.across_stages import quota_and_nodes
+        from ganger.why.remedies.across_stages import quota_and_nodes
 
         whole = quota_and_nodes(self._case, self._findings, self._budget)
         if whole is None:
@@ -178,7 +178,7 @@ class _RemedyTests:
                 if drops_unjudged(case, remedy) or (found := with_side_effects(case, remedy)) is None:
                     continue
                 if found.edits and (found.proved or found.kind == WAIT_FOR_JOBS) and case.once(_has_rivals):
-                    from ganger.queries.why.remedies.rival_jobs import against_rivals
+                    from ganger.why.remedies.rival_jobs import against_rivals
 
                     found = against_rivals(case, self._findings[0], found)
                 yield found
@@ -194,8 +194,8 @@ class _RemedyTests:
 
         So it is not made as small as the room that happens to be free.
         """
-        from ganger.queries.why.remedies.job_remedies import only_bound_pods, remedy_of
-        from ganger.queries.why.remedies.job_search import JobSearch
+        from ganger.why.remedies.job_remedies import only_bound_pods, remedy_of
+        from ganger.why.remedies.job_search import JobSearch
 
         case, search = self._case, JobSearch(self._case, self._budget)
         if not search.lacks_nodes:

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.rivals import Rivalry, needs_only_resources, single_pods, waiting_rivals
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.harm import Harm, harm_of
@@ -23,12 +22,12 @@ from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.planned_pods import PlannedJob, is_about_job, planned
-from ganger.queries.why.checks.awaited.line import (
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.planned_pods import PlannedJob, is_about_job, planned
+from ganger.why.checks.awaited.line import (
     Line,
     in_gang_queue,
     job_of_waiting,
@@ -36,10 +35,11 @@ from ganger.queries.why.checks.awaited.line import (
     own_job,
     place_in_line,
 )
-from ganger.queries.why.trial.admitted_gangs import priority_of
+from ganger.why.counterfactuals.rivals import Rivalry, needs_only_resources, single_pods, waiting_rivals
+from ganger.why.trial.admitted_gangs import priority_of
 
 if TYPE_CHECKING:
-    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+    from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _MOST_TRIED: Final = 16
 """So many rivals of one remedy are scheduled on a copy. For the others, a count decides."""
@@ -119,7 +119,7 @@ def _after(case: Case, remedy: Remedy) -> Case | None:
 def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, line: Line) -> list[Ref]:
     """Return the jobs that can get the quota which `remedy` is meant to give to this job."""
     if cause.code == "creation.quotaExceeded":  # it has no line: the controller that retries first gets it
-        from ganger.queries.why.checks.creation.quota_rivals import quota_rivals
+        from ganger.why.checks.creation.quota_rivals import quota_rivals
 
         return case.once(quota_rivals)
     if cause.code == "queue.overLimit":
@@ -167,9 +167,9 @@ def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> I
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
     from ganger.domain.quota.settle import settle
-    from ganger.live.queues.kueue.reading import kueue_reading
-    from ganger.queries.why.case.kueue.placing import shape_in_flavors
-    from ganger.queries.why.case.kueue.queues_now import QueuesNow
+    from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+    from ganger.why.case.kueue.placing import shape_in_flavors
+    from ganger.why.case.kueue.queues_now import QueuesNow
 
     queued, queues = queued_workload(after), after.once_for_all(QueuesNow)
     settled = settle(queues.objects, queues.room.fits) if queued is None else queued.settlement

@@ -5,19 +5,19 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.protected_pods import ProtectedPods
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.owners import owner_of
-from ganger.live.jobs.viewing import view_of
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.job_gpus import loss_of
-from ganger.queries.why.checks.awaited.ending_jobs import running_job_of
-from ganger.queries.why.checks.awaited.line import own_job
-from ganger.queries.why.remedies.preemptors import has_preempted_it
-from ganger.queries.why.trial.overdue_pods import is_overdue
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.job_gpus import loss_of
+from ganger.why.checks.awaited.ending_jobs import running_job_of
+from ganger.why.checks.awaited.line import own_job
+from ganger.why.counterfactuals.protected_pods import ProtectedPods
+from ganger.why.remedies.preemptors import has_preempted_it
+from ganger.why.trial.overdue_pods import is_overdue
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
@@ -56,7 +56,7 @@ def _by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
 
 
 def _protected(case: Case) -> ProtectedPods:
-    from ganger.queries.why.case.planned_pods import planned
+    from ganger.why.case.planned_pods import planned
 
     plan = planned(case)
     return ProtectedPods(

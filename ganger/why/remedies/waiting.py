@@ -10,14 +10,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.deletions import end_others
-from ganger.domain.counterfactuals.search_budget import CutOff, SearchBudget
-from ganger.domain.counterfactuals.trials import fewest_enough
 from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.awaited.ending_jobs import (
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import (
     Waiting,
     can_end,
     ending_pods,
@@ -26,10 +23,13 @@ from ganger.queries.why.checks.awaited.ending_jobs import (
     running_job_of,
     runs_in_turn,
 )
-from ganger.queries.why.checks.awaited.examined import waiting_for
-from ganger.queries.why.remedies.job_remedies import with_victims
-from ganger.queries.why.remedies.job_search import JobSearch
-from ganger.queries.why.remedies.judging import tested, through_other_stages
+from ganger.why.checks.awaited.examined import waiting_for
+from ganger.why.counterfactuals.deletions import end_others
+from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.why.counterfactuals.trials import fewest_enough
+from ganger.why.remedies.job_remedies import with_victims
+from ganger.why.remedies.job_search import JobSearch
+from ganger.why.remedies.judging import tested, through_other_stages
 
 _IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as running Pods end"
 

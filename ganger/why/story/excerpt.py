@@ -10,8 +10,8 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, known_kind, not_found
 from ganger.domain.kube.wording import named
-from ganger.queries.past.history import Entry, entries, events_of, gap_entries
-from ganger.queries.past.lives import Life, events_below, lives_of, subject_in_log
+from ganger.history.history import Entry, entries, events_of, gap_entries
+from ganger.history.lives import Life, events_below, lives_of, subject_in_log
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -51,7 +51,7 @@ class Excerpt:
         """The objects whose events it has; none if the log never had `ref`."""
         self.cluster.read_beginning()
         if known_kind(self.ref.kind) is None:
-            from ganger.queries.story.job_subjects import subjects_of_job
+            from ganger.why.story.job_subjects import subjects_of_job
 
             return subjects_of_job(self.cluster, self.ref)
         return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]

@@ -1,7 +1,7 @@
 """Tells Pods from the Pods that replace them, which can have the same names."""
 
 from ganger.domain.log import events as ev
-from ganger.queries.past.history import phase_in
+from ganger.history.history import phase_in
 
 
 class Generations:

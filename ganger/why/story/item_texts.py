@@ -13,13 +13,13 @@ from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.log import events as ev
-from ganger.queries.past.admissions import Turn
-from ganger.queries.past.lives import Life
-from ganger.queries.story.items import StoryItem
-from ganger.queries.story.past_job import MOST_MOMENTS, PastJob, cause_in
-from ganger.queries.story.rivals import Rivals
-from ganger.queries.story.runs import Run
-from ganger.queries.story.steps import ADMITTED, GREW, STARTED, Step, Unrefused
+from ganger.history.admissions import Turn
+from ganger.history.lives import Life
+from ganger.why.story.items import StoryItem
+from ganger.why.story.past_job import MOST_MOMENTS, PastJob, cause_in
+from ganger.why.story.rivals import Rivals
+from ganger.why.story.runs import Run
+from ganger.why.story.steps import ADMITTED, GREW, STARTED, Step, Unrefused
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""

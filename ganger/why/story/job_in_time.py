@@ -2,9 +2,9 @@
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ObjectGone
-from ganger.queries.past.holding import SCHEDULED, attempts_among
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.times.time_window import GangInTime, TimeWindow, window_of_wait
+from ganger.history.holding import SCHEDULED, attempts_among
+from ganger.history.time_window import GangInTime, TimeWindow, window_of_wait
+from ganger.why.story.excerpt import Excerpt
 
 
 def job_in_time(excerpt: Excerpt, possible: TimeWindow) -> GangInTime:

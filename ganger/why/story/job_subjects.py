@@ -14,11 +14,11 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import CURRENT
-from ganger.live.jobs.makers import Makers
-from ganger.live.jobs.owners import Maker, kind_word, named_above
-from ganger.live.jobs.registry import READERS
-from ganger.live.jobs.viewing import view_of
-from ganger.queries.past.lives import subject_in_log
+from ganger.domain.workloads.jobs.makers import Makers
+from ganger.domain.workloads.jobs.owners import Maker, kind_word, named_above
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.history.lives import subject_in_log
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 

@@ -9,16 +9,16 @@ from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, known_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_list
-from ganger.queries.past.group_titles import GroupTitles
-from ganger.queries.past.lives import Life
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.rivals import MOST_FOLLOWED, Rivals, rivals_in_kueue, rivals_on_nodes
-from ganger.queries.story.runs import Run, runs_of
-from ganger.queries.story.steps import Step, steps_of
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.checks.runner import findings_of
+from ganger.domain.workloads.read_scope import is_list
+from ganger.history.group_titles import GroupTitles
+from ganger.history.lives import Life
 from ganger.store.chain import StoredEvent
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.checks.runner import findings_of
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.rivals import MOST_FOLLOWED, Rivals, rivals_in_kueue, rivals_on_nodes
+from ganger.why.story.runs import Run, runs_of
+from ganger.why.story.steps import Step, steps_of
 from ganger.worker.object_views import record_of
 
 MOST_MOMENTS: Final = 25

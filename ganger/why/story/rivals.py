@@ -9,7 +9,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.explaining.waiting.contention import Contention, contention_of
+from ganger.domain.describing.contention import Contention, contention_of
 from ganger.domain.findings.phrase import Listed, Phrase, Ref
 from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -20,14 +20,14 @@ from ganger.domain.quota.objects import QuotaNode
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fold
-from ganger.live.jobs.owners import owner_of
-from ganger.live.queues.kueue.reading import kueue_reading
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.story.runs import pod_named_in
-from ganger.queries.waiting.wait import DAEMON_SET
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.trial.dry_run_scheduler import entity_of
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.history.wait import DAEMON_SET
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.story.runs import pod_named_in
+from ganger.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
 
 MOST_FOLLOWED: Final = 200_000

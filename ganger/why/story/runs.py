@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.event_summaries import OUTCOMES, finding_in, result_of, summary_of
+from ganger.domain.describing.event_summaries import OUTCOMES, finding_in, result_of, summary_of
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, so_many
@@ -24,11 +24,11 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
-from ganger.queries.past.admissions import Turn
-from ganger.queries.past.history import attempt_in, ends_pod, phase_in
-from ganger.queries.past.read_changes import ReadChange, ReadChanges
-from ganger.queries.story.generations import Generations
+from ganger.history.admissions import Turn
+from ganger.history.history import attempt_in, ends_pod, phase_in
+from ganger.history.read_changes import ReadChange, ReadChanges
 from ganger.store.chain import StoredEvent
+from ganger.why.story.generations import Generations
 from ganger.worker.cluster import Cluster
 
 PAUSE_US: Final = 2 * SECOND

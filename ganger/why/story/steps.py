@@ -18,9 +18,9 @@ from typing import Final, NamedTuple, Protocol
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.queries.past.admissions import Turn
-from ganger.queries.story.runs import ON_NODE, PAUSE_US, PENDING, Run
+from ganger.history.admissions import Turn
 from ganger.store.chain import StoredEvent
+from ganger.why.story.runs import ON_NODE, PAUSE_US, PENDING, Run
 
 STARTED: Final = "it started"
 ADMITTED: Final = "it was admitted"

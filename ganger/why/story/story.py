@@ -6,16 +6,16 @@ from ganger.domain.findings.phrase import Audience, sees_all
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
-from ganger.queries.past.admissions import Turn
-from ganger.queries.past.lives import Life
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.item_texts import item_of
-from ganger.queries.story.items import StoryItem, StoryPage
-from ganger.queries.story.past_job import PastJob
-from ganger.queries.story.rivals import Rivals
-from ganger.queries.story.steps import Step
-from ganger.queries.story.summary import summary_of_life
-from ganger.queries.why.case.case import SCHEDULED_KINDS
+from ganger.history.admissions import Turn
+from ganger.history.lives import Life
+from ganger.why.case.case import SCHEDULED_KINDS
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.item_texts import item_of
+from ganger.why.story.items import StoryItem, StoryPage
+from ganger.why.story.past_job import PastJob
+from ganger.why.story.rivals import Rivals
+from ganger.why.story.steps import Step
+from ganger.why.story.summary import summary_of_life
 
 
 def story_of(

@@ -13,9 +13,9 @@ from typing import Final
 from ganger.domain.findings.finding import Stage
 from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.times import SECOND
-from ganger.queries.past.lives import Life
-from ganger.queries.story.runs import ON_NODE, PENDING, SUCCEEDED, Run
-from ganger.queries.story.steps import Step
+from ganger.history.lives import Life
+from ganger.why.story.runs import ON_NODE, PENDING, SUCCEEDED, Run
+from ganger.why.story.steps import Step
 
 _HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
 

@@ -22,8 +22,8 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PodGroupUpdated, PodUpdated
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
-from ganger.queries.why.trial.planned_claims import PlannedClaims, number_of_claims
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.trial.planned_claims import PlannedClaims, number_of_claims
+from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
 MOST_PLANNED_PODS: Final = 20_000

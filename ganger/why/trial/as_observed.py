@@ -11,9 +11,9 @@ from msgspec import Raw, json
 from ganger.domain.errors import BadRequest
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.state import State
-from ganger.live.observing.observer import Observation, Observer
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.trial.trial import Trial
 
 
 def as_observed(

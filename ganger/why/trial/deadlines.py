@@ -5,8 +5,8 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.interruption import CHECKS
+from ganger.why.counterfactuals.search_budget import SearchBudget
 
 _BUDGET: Final[ContextVar[SearchBudget | None]] = ContextVar("budget", default=None)
 

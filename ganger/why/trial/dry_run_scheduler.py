@@ -9,8 +9,10 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.event_summaries import room_on
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.advising.logged_advice import last_advice
+from ganger.advising.scheduler_verdicts import Refusal
+from ganger.advising.second_scheduler import first_verdict_of_attempt
+from ganger.domain.describing.event_summaries import room_on
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import AGREES, INCOMPLETE, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.decision import Decision
@@ -18,11 +20,9 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.live.advising.logged_advice import last_advice
-from ganger.live.advising.scheduler_verdicts import Refusal
-from ganger.live.advising.second_scheduler import first_verdict_of_attempt
-from ganger.queries.why.trial.read_ahead import ReadAhead
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
+from ganger.why.trial.read_ahead import ReadAhead
+from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
@@ -134,7 +134,7 @@ class DryRunScheduler:
     def _decide(self, state: State) -> Opinion | None:
         entity = self._entity(state)
         group = self._group(state)
-        from ganger.queries.why.trial.admitted_gangs import if_admitted, one_by_one
+        from ganger.why.trial.admitted_gangs import if_admitted, one_by_one
 
         trial = Trial(self.cluster, state, 0, self.made)
         if self.admitted and group is not None:
@@ -149,7 +149,7 @@ class DryRunScheduler:
             return None
         if group is None or not group.foreign:
             return self._tried(state, entity)
-        from ganger.queries.why.trial.own_rules import narrow, with_own_topology
+        from ganger.why.trial.own_rules import narrow, with_own_topology
 
         trial, group = trial.fork(), self._group(state) or group
         judged = with_own_topology(trial, group)

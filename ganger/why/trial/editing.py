@@ -2,7 +2,6 @@
 
 from copy import deepcopy
 
-from ganger.domain.counterfactuals.changes import as_asked
 from ganger.domain.findings.edits import (
     ChangeObject,
     Configure,
@@ -14,6 +13,7 @@ from ganger.domain.findings.edits import (
     Rewrite,
 )
 from ganger.domain.kube.kinds import kind_named, not_found
+from ganger.why.counterfactuals.changes import as_asked
 from ganger.worker.batch import Batch
 
 

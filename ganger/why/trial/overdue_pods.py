@@ -5,7 +5,7 @@ from typing import Final
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.read_kinds.events import events_about
+from ganger.domain.workloads.read_kinds.events import events_about
 
 _PATIENCE_US: Final = 60 * SECOND
 """How long after the grace period a kubelet may need."""

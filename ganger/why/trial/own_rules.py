@@ -14,15 +14,20 @@ from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted,
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.foreign.hyper_nodes import hyper_node_domains
-from ganger.live.foreign.kai import Kai
-from ganger.live.foreign.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
-from ganger.live.queues.gang_queues import pending_in
-from ganger.live.queues.kai import GPUS
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.gang_queues import HYPER_NODE, KAI_POD_GROUP, KAI_TOPOLOGY, VOLCANO_POD_GROUP
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.foreign.hyper_nodes import hyper_node_domains
+from ganger.domain.workloads.foreign.kai import Kai
+from ganger.domain.workloads.foreign.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.queues.gang_queues import pending_in
+from ganger.domain.workloads.queues.kai import GPUS
+from ganger.domain.workloads.read_kinds.gang_queues import (
+    HYPER_NODE,
+    KAI_POD_GROUP,
+    KAI_TOPOLOGY,
+    VOLCANO_POD_GROUP,
+)
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.trial.trial import Trial
 
 NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
 

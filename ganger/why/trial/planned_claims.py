@@ -17,7 +17,7 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Payload, PersistentVolumeClaimAdded, PodAdded, ResourceClaimAdded
 from ganger.domain.state.state import State
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.trial.trial import Trial
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch

@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from ganger.domain.scheduling.gpu.holds import change_of_hold
 from ganger.domain.state.queue import Entity
-from ganger.live.read_kinds.published_policy import published_policy
-from ganger.queries.why.trial.trial import Trial
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
+from ganger.why.trial.trial import Trial
 
 _OLDEST: Final = 8
 """So many jobs are tried. Holds go by priority and age, so a later job seldom has one."""

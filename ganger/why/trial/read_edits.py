@@ -20,16 +20,16 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.makers import ManifestsAt
-from ganger.live.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
-from ganger.live.jobs.reader import JobFacts, JobReader
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.view import JobView
-from ganger.live.jobs.viewing import view_of
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.keeping import picked
-from ganger.live.read_kinds.registry import READ_KINDS
-from ganger.live.reading.other_kinds import other_kind_named
+from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.other_kinds import other_kind_named
+from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.registry import READ_KINDS
 
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 

@@ -11,9 +11,6 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.counterfactuals.goal import Goal
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import waiting_entity
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutObject
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import (
@@ -35,9 +32,12 @@ from ganger.domain.state.objects import starting_or_ending
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.queries.why.trial.deadlines import interrupted_by
-from ganger.queries.why.trial.overdue_pods import is_overdue
-from ganger.queries.why.trial.setbacks import prolong_setbacks
+from ganger.why.counterfactuals.goal import Goal
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.would_help import waiting_entity
+from ganger.why.trial.deadlines import interrupted_by
+from ganger.why.trial.overdue_pods import is_overdue
+from ganger.why.trial.setbacks import prolong_setbacks
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -95,8 +95,8 @@ class Trial:
         once. One with another template or size loses those that wait, or all in a rollout. With `at_once`, no
         other deletion takes time either.
         """
-        from ganger.queries.why.trial.editing import make
-        from ganger.queries.why.trial.read_edits import read_edit, read_kind_of
+        from ganger.why.trial.editing import make
+        from ganger.why.trial.read_edits import read_edit, read_kind_of
 
         plain: list[Edit] = []
         batch, gone = self.new_batch(), dict[Payload, None]()

@@ -4,15 +4,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.advising.unread_kinds import about_unread, unread_kinds
+from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.live.advising.unread_kinds import about_unread, unread_kinds
-from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.why.trial.dry_run_scheduler import Opinion
+from ganger.why.trial.dry_run_scheduler import Opinion
 from ganger.worker.cluster import Cluster
 
 _OF_ROLES: Final = "node-role.kubernetes.io/"
@@ -28,7 +28,7 @@ def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion |
     if (unread := unread_nodes(cluster, state)) is not None:
         return unread.text
     if opinion is None:
-        from ganger.queries.why.trial.admitted_gangs import why_not_planned
+        from ganger.why.trial.admitted_gangs import why_not_planned
 
         return "" if shortage_in_all(cluster, state, group) else why_not_planned(cluster, state, group)
     if _fits_without_taints(opinion):
@@ -58,7 +58,7 @@ def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
 
 def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
     """Why the room that `opinion` has found proves nothing; empty if all volumes and devices were judged."""
-    from ganger.queries.why.trial.admitted_gangs import volumes_left_out
+    from ganger.why.trial.admitted_gangs import volumes_left_out
 
     fits = f"{opinion.room} by the rules that ganger models"
     if volume := next(volumes_left_out(cluster, state, group), None):

@@ -22,17 +22,17 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import CLUSTER, Advised, subjects
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
-from ganger.live.jobs.ownership import namespaces_in
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.read_kinds.pod_status import POD_STATUS
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.waiting.job_demand import demand_of, waits_since
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.checks.outlook import outlook_of
-from ganger.queries.why.checks.started import has_started, plainly_runs
-from ganger.queries.why.many_jobs import ManyJobs
+from ganger.domain.workloads.jobs.ownership import namespaces_in
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.started import has_started, plainly_runs
+from ganger.why.many_jobs import ManyJobs
+from ganger.why.waiting.job_demand import demand_of, waits_since
 from ganger.worker.cluster import Cluster
 
 AGAIN_AFTER_US: Final = 60 * SECOND

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from ganger.advising.scheduler_verdicts import admission_of, refusal_of, system_of
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
-from ganger.live.advising.scheduler_verdicts import admission_of, refusal_of, system_of
-from ganger.live.foreign.adapter import Adapter
+from ganger.domain.workloads.foreign.adapter import Adapter
 from ganger.worker.cluster import Cluster
 
 

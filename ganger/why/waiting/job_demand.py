@@ -4,22 +4,22 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from ganger.domain.explaining.waiting.contention import waiting_since
+from ganger.domain.describing.contention import waiting_since
 from ganger.domain.findings.finding import Finding
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.counts import total_of
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.live.creation.as_created import as_created
-from ganger.live.creation.missing_pods import creation_of
-from ganger.live.jobs.reader import is_active
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.equal_jobs import first_equal
-from ganger.queries.why.case.job_gpus import Counted, counts_in, of_pods, of_template
-from ganger.queries.why.checks.started import failing_containers, runs, runs_on_lost_node
-from ganger.queries.why.trial.admitted_gangs import why_not_planned
+from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.missing_pods import creation_of
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.case.equal_jobs import first_equal
+from ganger.why.case.job_gpus import Counted, counts_in, of_pods, of_template
+from ganger.why.checks.started import failing_containers, runs, runs_on_lost_node
+from ganger.why.trial.admitted_gangs import why_not_planned
 
 
 class Demand(NamedTuple):

@@ -6,8 +6,7 @@ from typing import Any
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.explaining.members_that_differ import cause_of_difference
-from ganger.domain.explaining.queue_listing import (
+from ganger.domain.describing.queue_listing import (
     BINDING,
     QueuedEntity,
     QueueListing,
@@ -23,12 +22,13 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import is_list
-from ganger.queries.past.gaps import not_watched_at
-from ganger.queries.waiting.held_gangs import HeldGang, held_gangs
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.registry import checks_of
-from ganger.queries.why.trial.admitted_gangs import planned_pods
+from ganger.domain.workloads.read_scope import is_list
+from ganger.history.gaps import not_watched_at
+from ganger.why.case.case import Case
+from ganger.why.checks.registry import checks_of
+from ganger.why.explaining.members_that_differ import cause_of_difference
+from ganger.why.trial.admitted_gangs import planned_pods
+from ganger.why.waiting.held_gangs import HeldGang, held_gangs
 from ganger.worker.cluster import Cluster
 
 _LANES = (BINDING, *Lane)

@@ -1,6 +1,6 @@
 """The queue of a cluster, ganger's own or an observed one."""
 
-from ganger.domain.explaining.queue_listing import QueueListing, list_queue
+from ganger.domain.describing.queue_listing import QueueListing, list_queue
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
@@ -10,13 +10,13 @@ def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) ->
     if not state.others_decide:
         listing = list_queue(state, now)
     else:
-        from ganger.queries.waiting.observed_queue import (
+        from ganger.why.waiting.observed_queue import (
             observed_queue,  # it loads all that explains a refusal
         )
 
         listing = observed_queue(cluster, state, now)
     if not wide:
         return listing
-    from ganger.domain.explaining.waiting.queue_contention import with_contention
+    from ganger.why.explaining.waiting.queue_contention import with_contention
 
     return with_contention(state, listing)

@@ -13,8 +13,8 @@ from ganger.api.auth.recent_answers import RecentAnswers
 from ganger.api.auth.reviews import ACCESS_REVIEWS, KEEP_US, TOKEN_REVIEWS, Reviews
 from ganger.api.auth.securing import open_policy
 from ganger.api.auth.server_options import ServerOptions
-from ganger.live.api_server.errors import ClusterError
-from ganger.live.api_server.opening import find_access
+from ganger.sources.api_server.errors import ClusterError
+from ganger.sources.api_server.opening import find_access
 from support.api_servers.scripted_api_server import Reply, ScriptedApiServer, made, write_kubeconfig
 from support.running.api_world import BOOK, CORE, NODES, PODS, SCHEDULING, Api
 from support.running.tokens import bearer, token_of

@@ -4,8 +4,8 @@ from typing import Any
 import pytest
 
 from ganger.api.kubernetes.resource import all_resources
-from ganger.queries.tables.printer_columns import table_of
-from ganger.queries.tables.table_facts import Facts
+from ganger.tables.printer_columns import table_of
+from ganger.tables.table_facts import Facts
 from support.objects.build import composite, group, node, pod
 from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 

@@ -19,7 +19,7 @@ from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.log.upcasters import draft
 from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.state import State
-from ganger.queries.past.changes import Changes, ObjectVersions
+from ganger.history.changes import Changes, ObjectVersions
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable
 from ganger.store.log import EventLog

@@ -10,10 +10,10 @@ from ganger.api.monitoring import gpu_metrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.live.recording.progress import RecorderProgress
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of
+from ganger.record.progress import RecorderProgress
 from ganger.replay.exporting.retention import prune
+from ganger.report.projection import projection_of
+from ganger.report.report import report_of
 from ganger.store.errors import StoreUnavailable
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod

@@ -13,12 +13,12 @@ from ganger.api.monitoring import low_priority
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.live.recording.progress import RecorderProgress
-from ganger.queries.waiting.by_cause import JobsByCause
-from ganger.queries.why.many_jobs import ManyJobs
+from ganger.record.progress import RecorderProgress
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.store.errors import StoreUnavailable
+from ganger.why.many_jobs import ManyJobs
+from ganger.why.waiting.by_cause import JobsByCause
 from support.objects.build import pod
 from support.pages.html_pages import Page
 from support.questions.asking import report

@@ -18,9 +18,9 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
-from ganger.live.recording.progress import KindFigures, RecorderProgress
-from ganger.live.scheduling.figures import SchedulerFigures
-from ganger.queries.why.checks.outlook import Outlook
+from ganger.record.progress import KindFigures, RecorderProgress
+from ganger.schedule.figures import SchedulerFigures
+from ganger.why.checks.outlook import Outlook
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import REPO

@@ -14,12 +14,12 @@ from ganger.api.pages import job_list, quota, story
 from ganger.api.pages.paging import page_of
 from ganger.api.pages.routes import MEMBERS
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.overview import CheckingTime
-from ganger.queries.report.projection import Unfinished, projection_of
+from ganger.report.projection import Unfinished, projection_of
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
+from ganger.why.overview import CheckingTime
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 from support.paths import TESTS

@@ -14,8 +14,8 @@ from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ClusterObserved, NodeAdded
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO

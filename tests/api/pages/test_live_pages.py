@@ -14,7 +14,7 @@ from playwright.sync_api import Browser, Page, Request, Route, expect
 from ganger.api.pages.live import followed_subjects
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
-from ganger.live.recording.writer import RecordWriter
+from ganger.record.writer import RecordWriter
 from ganger.store.engine import open_store
 from ganger.testing.manifests import leaf
 from ganger.worker.clocks import SystemClock

@@ -10,9 +10,9 @@ from starlette.requests import Request
 from ganger.api.pages.links import Links
 from ganger.api.pages.node_map import map_values
 from ganger.api.pages.templating import part
-from ganger.domain.explaining.node_map.mapping import node_map
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import configuration
+from ganger.why.explaining.node_map.mapping import node_map
 from support.objects.build import MemoryLog, group, node, pod
 from support.running.api_world import CORE, GROUPS, PODS, Api
 

@@ -6,11 +6,11 @@ from ganger.api.pages.words import with_gpus
 from ganger.cli.main import run
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.why.answer.headline import headline_of
-from ganger.queries.why.because import because
-from ganger.queries.why.question import why
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
+from ganger.why.answer.headline import headline_of
+from ganger.why.because import because
+from ganger.why.question import why
 from support.commands.agent import in_process
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page

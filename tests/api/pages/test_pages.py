@@ -17,17 +17,17 @@ from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame
 from ganger.api.pages.routes import ROWS
 from ganger.api.pages.words import short_time, with_gpus, with_times
-from ganger.domain.counterfactuals import search_budget
-from ganger.domain.explaining.figures import title
+from ganger.domain.describing.figures import title
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.why.remedies import job_search
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class
+from ganger.why.counterfactuals import search_budget
+from ganger.why.remedies import job_search
 from ganger.worker.loop import Worker
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page

@@ -3,8 +3,8 @@
 from ganger.cli.text.whatif import render_whatif
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.replay.comparing.whatif import whatif
 from ganger.testing.manifests import configuration
+from ganger.whatif.whatif import whatif
 from support.objects.build import group, node, pod
 from support.running.api_world import CORE, GROUPS, PODS, Api
 

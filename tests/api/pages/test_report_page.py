@@ -12,10 +12,10 @@ from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import GROUPS
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.report.rows import Capacity, JobRow, Period, Projection
-from ganger.queries.report.series import series_of
+from ganger.report.rows import Capacity, JobRow, Period, Projection
+from ganger.report.series import series_of
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from support.objects.build import node, pod
 from support.objects.job_objects import batch_job
 from support.pages.html_pages import Page

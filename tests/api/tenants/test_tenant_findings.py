@@ -6,8 +6,8 @@ import re
 import pytest
 
 from ganger.api.tenants.common_words import WORD, is_common
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from support.pages.html_pages import Page
 from support.questions.asking import REPORTS, report
 from support.running.api_world import BOOK

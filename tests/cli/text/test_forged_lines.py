@@ -7,7 +7,7 @@ import yaml
 
 from ganger.cli.console import note
 from ganger.domain.admission.documents import read_documents
-from ganger.queries.tables.dumping import dump
+from ganger.tables.dumping import dump
 from support.objects.build import node, pod
 
 UNSAFE = "\u202e\u2067\u200f\u2028\x9b\x85\x7f\x1b\r"

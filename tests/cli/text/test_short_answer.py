@@ -7,11 +7,11 @@ from hypothesis import strategies as st
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.why import render_why
-from ganger.domain.explaining.figures import LogMoment, ObjectRef, VerdictKind
+from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Topic
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.findings.shown import JobCounts, shown_finding
-from ganger.queries.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
+from ganger.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
 from support.suite.rounds import rounds
 
 JOB = JobCounts(kind="Job", namespace="team", name="train", wanted=4, created=2, bound=2, running=2)

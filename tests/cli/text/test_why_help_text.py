@@ -5,10 +5,10 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from ganger.cli.text.why import render_why
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.why.question import why
 from ganger.store.engine import Store, open_store
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why
 from support.objects.build import group, node, pod
 from support.running.live_cluster import Live
 

@@ -1,6 +1,6 @@
 from hypothesis import given
 
-from ganger.domain.explaining.difference import difference
+from ganger.domain.describing.difference import difference
 from ganger.domain.log.events import Event
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State

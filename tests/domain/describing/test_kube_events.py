@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.explaining.kube_events import (
+from ganger.domain.describing.kube_events import (
     FAILED,
     HOUR,
     PREEMPTED,

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.explaining.changed_fields import changed_fields
-from ganger.domain.explaining.event_summaries import summary_of
+from ganger.domain.describing.changed_fields import changed_fields
+from ganger.domain.describing.event_summaries import summary_of
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from support.objects.build import START, Manifest, MemoryLog, composite, group, node, pod
 from support.objects.trees import leaf, rack

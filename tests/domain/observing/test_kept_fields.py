@@ -9,12 +9,12 @@ import pytest
 
 from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
+from ganger.domain.observing.observer import Observer
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
-from ganger.live.observing.observer import Observer
-from ganger.queries.disagreements.claim_manifests import volume_manifests
-from ganger.queries.tables.printer_columns import table_of
-from ganger.queries.tables.table_facts import Facts
+from ganger.tables.printer_columns import table_of
+from ganger.tables.table_facts import Facts
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.why.disagreements.claim_manifests import volume_manifests
 from support.objects.build import Manifest, group
 from support.objects.claim_kinds import example, examples
 from support.running.observed import added, observed

@@ -8,9 +8,9 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state import stored_manifests
-from ganger.queries.why.question import why
 from ganger.store.engine import Store
 from ganger.store.recorder_pages import RecorderPages
+from ganger.why.question import why
 from support.objects.build import Manifest, node, pod
 from support.running.advising import Advising, refused
 

@@ -13,9 +13,9 @@ from sqlalchemy import select
 
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS, POD
 from ganger.domain.log.events import Keep, NotUnderstood
-from ganger.live.foreign.registry import ADAPTERS
-from ganger.live.observing.kept_objects import whole
-from ganger.live.observing.observer import Observation
+from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.kept.kept_objects import whole
 from ganger.store import tables
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog

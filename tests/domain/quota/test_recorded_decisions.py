@@ -8,7 +8,7 @@ import pytest
 
 from ganger.domain.quota.admission import admit
 from ganger.domain.quota.settle import settle
-from ganger.live.queues.kueue.reading import quota_objects
+from ganger.domain.workloads.queues.kueue.reading import quota_objects
 from support.questions.asking import case_of
 
 RECORDED = json.loads(gzip.decompress(Path(__file__).with_name("recorded_decisions.json.gz").read_bytes()))

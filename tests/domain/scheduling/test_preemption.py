@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide

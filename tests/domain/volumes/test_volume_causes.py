@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE
 from ganger.testing.manifests import Manifest, group, pod, priority_class, within

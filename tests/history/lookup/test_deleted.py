@@ -6,14 +6,14 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import rfc3339
-from ganger.queries.lookup.made_by import made_by
-from ganger.queries.lookup.named_like import named_like
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.answer.headline import headline_of
-from ganger.queries.why.question import why
-from ganger.replay.comparing.whatif import whatif
+from ganger.history.lookup.made_by import made_by
+from ganger.history.lookup.named_like import named_like
+from ganger.history.times.moments import Moment
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
+from ganger.whatif.whatif import whatif
+from ganger.why.answer.headline import headline_of
+from ganger.why.question import why
 from support.objects.build import Manifest, group, node, pod
 from support.running.advising import NO_CPU, Advising, bound, refused
 

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from ganger.domain.errors import NotFound
-from ganger.queries.lookup.made_by import made_by
-from ganger.queries.lookup.named_like import named_like
+from ganger.history.lookup.made_by import made_by
+from ganger.history.lookup.named_like import named_like
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, recorded
 

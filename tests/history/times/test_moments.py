@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND
-from ganger.queries.times.moments import moment_of
+from ganger.history.times.moments import moment_of
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -6,10 +6,10 @@ import pytest
 
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.gpus.counts import NO_GPUS, GpuCounts
-from ganger.queries.waiting.by_cause import JobsByCause
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.files.importing import import_log
+from ganger.why.waiting.by_cause import JobsByCause
 from ganger.worker.cluster import Cluster
 from support.objects import devices
 from support.objects.mixed_gpus import GPU, WAYS, job_with, supply

@@ -8,9 +8,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Unreachable
-from ganger.live.api_server.kubeconfig import Access, ClusterEntry
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Unreachable
+from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
 from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 import trustme
 
-from ganger.live.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
-from ganger.live.api_server.opening import open_cluster
+from ganger.sources.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
+from ganger.sources.api_server.opening import open_cluster
 from support.api_servers.scripted_api_server import (
     ScriptedApiServer,
     small_cluster,

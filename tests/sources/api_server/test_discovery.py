@@ -3,10 +3,10 @@
 import pytest
 
 from ganger.domain.kube.kinds import KINDS, POD_GROUP, RESOURCE, STORAGE, Kind
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.discovery import served_kinds
-from ganger.live.api_server.kubeconfig import Access, ClusterEntry
-from ganger.live.reading.needed_kinds import BUILT_IN, EVERYWHERE, GROUPS, needed_kinds, optional_among
+from ganger.domain.workloads.needed_kinds import BUILT_IN, EVERYWHERE, GROUPS, needed_kinds, optional_among
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.discovery import served_kinds
+from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
 from support.api_servers.scripted_api_server import ScriptedApiServer, made
 
 SCHEDULING = "/apis/scheduling.k8s.io"

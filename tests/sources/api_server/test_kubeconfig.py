@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import yaml
 
-from ganger.live.api_server.errors import BadKubeconfig, NoKubeconfig
-from ganger.live.api_server.kubeconfig import access_by, kubeconfig_files
-from ganger.live.api_server.opening import find_access, service_account
+from ganger.sources.api_server.errors import BadKubeconfig, NoKubeconfig
+from ganger.sources.api_server.kubeconfig import access_by, kubeconfig_files
+from ganger.sources.api_server.opening import find_access, service_account
 
 
 def _write(path: Path, **content: Any) -> Path:

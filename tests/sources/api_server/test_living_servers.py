@@ -10,10 +10,10 @@ import pytest
 import yaml
 
 from ganger.domain.kube.fit_error import fit_error
-from ganger.live.api_server import lists
-from ganger.live.api_server.errors import CredentialsFailed
-from ganger.live.api_server.opening import open_cluster
-from ganger.live.reading.following import follow
+from ganger.sources.api_server import lists
+from ganger.sources.api_server.errors import CredentialsFailed
+from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.reading.following import follow
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

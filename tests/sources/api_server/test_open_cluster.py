@@ -5,14 +5,14 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.kinds import CLAIM_KINDS, KINDS
-from ganger.live.api_server.errors import RequestRefused
-from ganger.live.api_server.lists import Collection
-from ganger.live.api_server.opening import open_cluster
-from ganger.live.reading.files import Source, Tally
-from ganger.live.reading.following import follow
-from ganger.live.reading.needed_kinds import BUILT_IN
-from ganger.replay.comparing.whatif import whatif
+from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.sources.api_server.errors import RequestRefused
+from ganger.sources.api_server.lists import Collection
+from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.reading.files import Source, Tally
+from ganger.sources.reading.following import follow
 from ganger.store.engine import Store
+from ganger.whatif.whatif import whatif
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.scripted_api_server import ScriptedApiServer, made, write_kubeconfig

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 import trustme
 
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
-from ganger.live.api_server.opening import find_access, open_cluster
-from ganger.live.api_server.tls import tls_context
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.errors import BadKubeconfig, ClusterError, CredentialsFailed
+from ganger.sources.api_server.opening import find_access, open_cluster
+from ganger.sources.api_server.tls import tls_context
 from support.api_servers.scripted_api_server import ScriptedApiServer, made, small_cluster, write_kubeconfig
 
 ALL = 8

@@ -22,16 +22,16 @@ from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ClusterObserved, Event, PodAdded, PodGroupAdded, VerdictObserved
 from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.live.observing.observer import Observation, Observer
-from ganger.live.reading.audit_logs import opened_audit_log
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.past.history import history
-from ganger.queries.times.moments import moment_of
-from ganger.queries.why.question import why
+from ganger.history.history import history
+from ganger.history.times.moments import moment_of
+from ganger.sources.reading.audit_logs import opened_audit_log
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.store.engine import Store
+from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.paths import TESTS

@@ -2,7 +2,7 @@
 
 import socket
 
-from ganger.live.http_client.bursts import Bursts
+from ganger.sources.http_client.bursts import Bursts
 
 
 def test_it_pauses_only_when_it_has_read_all_and_holds_nothing_back() -> None:

@@ -5,9 +5,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from ganger.live.api_server.errors import BadKubeconfig, Unreachable
-from ganger.live.api_server.opening import open_cluster
-from ganger.live.api_server.proxies import proxy_for
+from ganger.sources.api_server.errors import BadKubeconfig, Unreachable
+from ganger.sources.api_server.opening import open_cluster
+from ganger.sources.api_server.proxies import proxy_for
 from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import ScriptedApiServer, trusting, write_kubeconfig
 

@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from ganger.live.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
+from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
 from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import (
     Reply,

@@ -1,7 +1,7 @@
 """An API server that plays recorded exchanges byte by byte, and its kubeconfig.
 
-`tests/live/http/` has the recordings: one exchange a file, in the order of its bytes, each piece of a chunked
-answer in its own chunk. They are played without their pauses.
+`tests/sources/http/` has the recordings: one exchange a file, in the order of its bytes, each piece of a
+chunked answer in its own chunk. They are played without their pauses.
 """
 
 import gzip
@@ -21,11 +21,11 @@ import trustme
 import yaml
 
 from ganger.domain.kube.kinds import CLAIM_KINDS
-from ganger.live.api_server.lists import Collection
-from ganger.live.reading.needed_kinds import BUILT_IN
+from ganger.domain.workloads.needed_kinds import BUILT_IN
+from ganger.sources.api_server.lists import Collection
 from support.paths import TESTS
 
-RECORDINGS = TESTS / "live" / "http"
+RECORDINGS = TESTS / "sources" / "http"
 
 
 class Reply(NamedTuple):

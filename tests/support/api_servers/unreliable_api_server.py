@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.live.scheduling.requests import ServerAnswer, no_answer
+from ganger.schedule.requests import ServerAnswer, no_answer
 from ganger.worker.clocks import VirtualClock
 from support.objects.build import START
 from support.running.record_writing import seen

@@ -13,7 +13,7 @@ import threading
 from contextlib import suppress
 from importlib import import_module
 from pathlib import Path
-from pkgutil import walk_packages
+from pkgutil import iter_modules, walk_packages
 
 _IMPORTED_LATER = (
     "alembic.command",
@@ -32,9 +32,10 @@ def import_ganger() -> None:
     import ganger
     from ganger.api.routers import kube_events, objects
 
-    for folder in ("api", "cli", "domain", "live", "queries", "replay", "store", "worker"):
-        for module in walk_packages([f"{ganger.__path__[0]}/{folder}"], f"ganger.{folder}."):
-            import_module(module.name)
+    for folder in (each.name for each in iter_modules(ganger.__path__)):
+        if folder not in ("migrations", "testing"):
+            for module in walk_packages([f"{ganger.__path__[0]}/{folder}"], f"ganger.{folder}."):
+                import_module(module.name)
     for name in _IMPORTED_LATER:
         import_module(name)
     objects.routers()

@@ -12,29 +12,29 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.gpus.counts import total_of
 from ganger.domain.jobs.life import Stage
-from ganger.live.advising.missing_rights import LISTS
-from ganger.live.jobs.reader import is_active
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.kubelet import containers_in
-from ganger.queries.lookup.jobs import all_jobs, job_of
-from ganger.queries.overview import overview_at
-from ganger.queries.overview_items import UnstartedJob
-from ganger.queries.past.gpus_in_time import with_gpus
-from ganger.queries.past.timeline import LEAST_POINTS, timeline
-from ganger.queries.report.filing import REPEATING
-from ganger.queries.report.projection import projection_of
-from ganger.queries.report.report import report_of
-from ganger.queries.report.totals import ReportGroup
-from ganger.queries.waiting.job_demand import demand_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_gpus import of_pods
-from ganger.queries.why.checks.started import (
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.read_scope import LISTS
+from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.history.lookup.jobs import all_jobs, job_of
+from ganger.history.timeline import LEAST_POINTS, timeline
+from ganger.report.filing import REPEATING
+from ganger.report.gpus_in_time import with_gpus
+from ganger.report.projection import projection_of
+from ganger.report.report import report_of
+from ganger.report.totals import ReportGroup
+from ganger.why.case.case import Case
+from ganger.why.case.job_gpus import of_pods
+from ganger.why.checks.started import (
     failing_containers,
     runs_elsewhere,
     runs_on_lost_node,
     stage_of_pods,
 )
-from ganger.queries.why.question import why_job
+from ganger.why.overview import overview_at
+from ganger.why.overview_items import UnstartedJob
+from ganger.why.question import why_job
+from ganger.why.waiting.job_demand import demand_of
 from ganger.worker.cluster import Cluster
 
 

@@ -3,8 +3,8 @@
 from typing import NamedTuple
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.live.jobs.own_domains import in_domains
-from ganger.live.jobs.reader import OwnDomains
+from ganger.domain.workloads.jobs.own_domains import in_domains
+from ganger.domain.workloads.jobs.reader import OwnDomains
 from ganger.testing.manifests import Manifest, pod
 
 RACK = "example.com/rack"

@@ -11,8 +11,8 @@ from typing import Any
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.testing.manifests import budget, priority_class
 from ganger.worker.loop import Worker
 from support.objects.build import Manifest, composite, group, node, pod

@@ -8,14 +8,14 @@ from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.upcasters import draft
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.question import why_job
 from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.why.answer.explanation import Explanation
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest

@@ -4,8 +4,8 @@ from contextlib import contextmanager
 
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.registry import checks_of
+from ganger.why.case.case import Case
+from ganger.why.checks.registry import checks_of
 from support.running.observed import added, observed
 
 CREATED = "2026-01-01T00:00:00Z"

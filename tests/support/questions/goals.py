@@ -6,11 +6,11 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from ganger.cli.policies import config_of_policy
-from ganger.replay.planning.load import load_of_trace, without_misfits
-from ganger.replay.planning.node_pool import nodes_of, pool_like
-from ganger.replay.planning.plan import Planner, Unchanged
-from ganger.replay.planning.run import run_load
-from ganger.replay.simulating.traces import read_trace
+from ganger.plan.load import load_of_trace, without_misfits
+from ganger.plan.node_pool import nodes_of, pool_like
+from ganger.plan.plan import Planner, Unchanged
+from ganger.plan.run import run_load
+from ganger.simulate.traces import read_trace
 
 POLICIES = {"gpu": config_of_policy("gpu")}
 NODES = "name,cpu_milli,memory_mib,gpu,gpu_model\nh100,8000,,8,H100\na100,8000,,8,A100\nplain,8000,,0,\n"

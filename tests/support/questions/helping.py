@@ -2,14 +2,14 @@
 
 from functools import partial
 
-from ganger.domain.counterfactuals.goal import goal_for
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.remedies.help_search import help_on
-from ganger.queries.why.remedies.job_search import other_job
-from ganger.queries.why.trial.editing import make
-from ganger.queries.why.trial.trial import LONGEST, Trial
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.remedies.help_search import help_on
+from ganger.why.remedies.job_search import other_job
+from ganger.why.trial.editing import make
+from ganger.why.trial.trial import LONGEST, Trial
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

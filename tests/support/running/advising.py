@@ -2,13 +2,13 @@
 
 from collections.abc import Iterable
 
+from ganger.advising.adviser import Adviser
+from ganger.advising.logged_advice import advice_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ALL_ADVICE, Advised
-from ganger.live.advising.adviser import Adviser
-from ganger.live.advising.logged_advice import advice_in
-from ganger.live.observing.observer import Observation
-from ganger.live.reading.needed_kinds import is_read
-from ganger.live.recording.writer import RecordWriter
+from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.needed_kinds import is_read
+from ganger.record.writer import RecordWriter
 from ganger.store.engine import Store
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster

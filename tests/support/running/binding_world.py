@@ -6,13 +6,13 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
-from ganger.live.recording.writer import RecordWriter
-from ganger.live.scheduling.actuator import TurnContext
-from ganger.live.scheduling.binder import Binder
-from ganger.live.scheduling.claims.readiness import ClaimsReady
-from ganger.live.scheduling.disruptions import is_victim
-from ganger.live.scheduling.evictor import Evictor
-from ganger.live.scheduling.reconcile import Reconciling
+from ganger.record.writer import RecordWriter
+from ganger.schedule.actuator import TurnContext
+from ganger.schedule.binder import Binder
+from ganger.schedule.claims.readiness import ClaimsReady
+from ganger.schedule.disruptions import is_victim
+from ganger.schedule.evictor import Evictor
+from ganger.schedule.reconcile import Reconciling
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import earliest
 from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of

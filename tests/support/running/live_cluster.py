@@ -4,10 +4,10 @@ from itertools import count
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.queries.past.history import Entry, history
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.question import why
+from ganger.history.history import Entry, history
 from ganger.store.engine import Store
+from ganger.why.answer.explanation import Explanation
+from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker

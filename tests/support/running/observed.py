@@ -7,8 +7,8 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, NamedTuple
 
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
 from ganger.store.files.compression import open_archive
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

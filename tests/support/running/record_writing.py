@@ -5,9 +5,9 @@ from collections.abc import Iterable
 from typing import Any
 
 from ganger.domain.log.events import Event, Keep
-from ganger.live.observing.observer import Change, Observation
-from ganger.live.reading.needed_kinds import is_read
-from ganger.live.recording.writer import RecordWriter
+from ganger.domain.observing.observer import Change, Observation
+from ganger.domain.workloads.needed_kinds import is_read
+from ganger.record.writer import RecordWriter
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

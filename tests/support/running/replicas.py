@@ -5,11 +5,11 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
-from ganger.live.api_server.client import ApiClient
-from ganger.live.api_server.opening import find_access
-from ganger.live.recording.handover import SchedulerRole
-from ganger.live.recording.recorder import Recorder
-from ganger.live.scheduling.scheduler import Replica
+from ganger.record.handover import SchedulerRole
+from ganger.record.recorder import Recorder
+from ganger.schedule.scheduler import Replica
+from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.opening import find_access
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster

@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.live.jobs.cron_schedules import next_run
-from ganger.live.jobs.manifests import Section
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.why.case.cron_schedules import next_run
 
 SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")
 

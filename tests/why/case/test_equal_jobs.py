@@ -12,10 +12,10 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
-from ganger.queries import overview
-from ganger.queries.overview import unstarted_jobs
-from ganger.queries.why.checks.scheduling.no_room import NoRoom
-from ganger.queries.why.question import why_job
+from ganger.why import overview
+from ganger.why.checks.scheduling.no_room import NoRoom
+from ganger.why.overview import unstarted_jobs
+from ganger.why.question import why_job
 from support.objects.build import group, node, pod
 from support.questions.asking import codes
 from support.running.observed import added, observed, refused

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
-from ganger.live.reading.needed_kinds import listed_as
-from ganger.queries.why.question import why_job
+from ganger.domain.workloads.needed_kinds import listed_as
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
 from support.questions.asking import case_of, codes, named_case
 from support.questions.creating import CREATED, spec_of, thing

@@ -8,10 +8,10 @@ import pytest
 from ganger.cli.main import run
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.live.reading.files import Tally, opened_source
-from ganger.live.reading.following import follow
-from ganger.queries.lookup.named_jobs import JobFinder
-from ganger.queries.why.question import why_job
+from ganger.history.lookup.named_jobs import JobFinder
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.following import follow
+from ganger.why.question import why_job
 from support.commands.serving import serving
 from support.objects import build
 from support.objects.job_objects import (

@@ -10,11 +10,11 @@ import pytest
 from ganger.domain.creation.pod_security import ENFORCE, violations
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
-from ganger.live.creation.refusals import creation_refusal
-from ganger.live.read_kinds.keeping import picked
-from ganger.queries.why.trial.read_edits import declared_for
-from ganger.replay.comparing.immutable_fields import as_updated
-from ganger.replay.comparing.manifest_checks import check_manifest
+from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.whatif.immutable_fields import as_updated
+from ganger.whatif.manifest_checks import check_manifest
+from ganger.why.trial.read_edits import declared_for
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects import submitted_manifests as submitted

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import shares
-from ganger.queries.quota.gang_queues import kai_queues, volcano_queues
+from ganger.why.quota.gang_queues import kai_queues, volcano_queues
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes
 

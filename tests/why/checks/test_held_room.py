@@ -5,10 +5,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.event_summaries import summary_of
-from ganger.domain.explaining.node_map.mapping import node_map
-from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
@@ -16,11 +14,13 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
-from ganger.live.scheduling.new_reservations import NewReservations
-from ganger.queries.why.because import because
-from ganger.queries.why.question import why, why_job
+from ganger.schedule.new_reservations import NewReservations
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
+from ganger.why.because import because
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.question import why, why_job
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.services import observe, replica
 from support.questions.asking import in_log

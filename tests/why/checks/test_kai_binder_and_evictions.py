@@ -8,12 +8,12 @@ from io import BytesIO
 import pytest
 
 from ganger.domain.findings.phrase import Audience
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why.answer.headline import quotes_of, warnings_beside
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.question import why_job
+from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
+from ganger.why.answer.headline import quotes_of, warnings_beside
+from ganger.why.checks.runner import findings_of
+from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes

@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from ganger.queries.why.case.warnings import warnings_about
+from ganger.why.case.warnings import warnings_about
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
 from support.objects.job_objects import batch_job, pod

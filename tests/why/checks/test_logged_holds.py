@@ -5,31 +5,31 @@ from contextlib import closing
 from io import BytesIO
 
 import pytest
+from tests.queries.why.checks.test_held_room import texts
 
-from ganger.domain.counterfactuals.goal import Goal
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.difference import difference
-from ganger.domain.explaining.node_map.mapping import node_map
+from ganger.domain.describing.difference import difference
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.policies import policy_of
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.story import story_of
-from ganger.queries.why.question import why
-from ganger.queries.why.trial.trial import Trial
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.testing.manifests import pod
+from ganger.why.counterfactuals.goal import Goal
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.question import why
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.story import story_of
+from ganger.why.trial.trial import Trial
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.gpu_cluster import GpuCluster, job, nodes
 from support.questions.asking import in_log
-from tests.queries.why.checks.test_held_room import texts
 from tests.releases.test_folding import unpacked
 
 BIG = "PodGroup/default/big"

@@ -4,12 +4,12 @@ import pytest
 from msgspec.structs import replace
 
 from failing_cluster.kubelets import Fault
+from ganger.advising.unread_objects import gone_nodes
 from ganger.domain.findings.phrase import Ref
-from ganger.live.advising.unread_objects import gone_nodes
-from ganger.queries.overview import unstarted_jobs
-from ganger.queries.why.question import why_job
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
+from ganger.why.overview import unstarted_jobs
+from ganger.why.question import why_job
 from support.questions.asking import answer
 from support.running.observed import added, observed
 from support.running.staged_failures import StagedFailures

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.queries.why.answer.headline import headline_of
+from ganger.why.answer.headline import headline_of
 from support.objects.job_objects import batch_job, made, owned, subject
 from support.questions.asking import answer
 from support.questions.creating import spec_of, thing

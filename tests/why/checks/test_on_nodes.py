@@ -5,8 +5,8 @@ import pytest
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.runner import findings_of
+from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
 from support.running.observed import added, observed
 
 GPU = "nvidia.com/gpu"

@@ -6,13 +6,13 @@ import msgspec
 import pytest
 
 from ganger.domain.findings.phrase import Audience
-from ganger.live.jobs.operators import OPERATORS, WATCHED
-from ganger.live.jobs.readers.apps import DeploymentReader
-from ganger.live.jobs.registry import READERS
-from ganger.live.read_kinds.keeping import picked
-from ganger.live.reading.dumping import write_dump
-from ganger.live.reading.files import Tally, opened_source
-from ganger.queries.why.question import why_job
+from ganger.domain.workloads.jobs.operators import OPERATORS, WATCHED
+from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.sources.reading.dumping import write_dump
+from ganger.sources.reading.files import Tally, opened_source
+from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, made, replicated, subject
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing

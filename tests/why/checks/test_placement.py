@@ -5,10 +5,10 @@ from copy import deepcopy
 
 import pytest
 
-from ganger.domain.explaining.figures import VerdictKind
+from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why.answer.headline import other_findings, state_of_job
-from ganger.queries.why.question import why_job
+from ganger.why.answer.headline import other_findings, state_of_job
+from ganger.why.question import why_job
 from support.objects.build import node, pod
 from support.paths import REPO, TESTS
 from support.questions.asking import answer, codes, report

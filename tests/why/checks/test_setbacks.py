@@ -7,9 +7,7 @@ from failing_cluster.objects import DAY, HOUR
 from failing_cluster.run import Run
 from ganger.cli.text.short_answer import USUAL_LINES
 from ganger.cli.text.why import render_why
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.node_map.mapping import node_map
-from ganger.domain.explaining.setbacks import setback_told
+from ganger.domain.describing.setbacks import setback_told
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
@@ -17,9 +15,11 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.stored_manifests import TASK_MINIMUMS
-from ganger.queries.why.question import why, why_job
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, node, pod
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.question import why, why_job
 from support.objects.build import START
 from support.objects.devices import gpus, pool, resource
 from support.objects.gpu_cluster import GpuCluster, job, nodes

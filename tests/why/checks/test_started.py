@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.queries.waiting.by_cause import JobsByCause
-from ganger.queries.why.answer.headline import pod_counts
-from ganger.queries.why.question import why_job
+from ganger.why.answer.headline import pod_counts
+from ganger.why.question import why_job
+from ganger.why.waiting.by_cause import JobsByCause
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, pod, subject
 from support.paths import TESTS

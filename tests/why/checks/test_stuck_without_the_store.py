@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.kube.times import SECOND
-from ganger.queries.why.question import why_job
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, made, owned, pod
 from support.questions.asking import case_of, codes
 from support.questions.creating import CREATED, spec_of, thing

@@ -3,9 +3,9 @@
 from itertools import combinations_with_replacement, product
 
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.queries.why.question import why
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
+from ganger.why.question import why
 from support.objects.gpu_cluster import GpuCluster, nodes
 from support.questions.asking import in_log
 

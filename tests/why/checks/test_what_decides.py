@@ -7,16 +7,16 @@ from copy import deepcopy
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.readable_amounts import round_quota
 from ganger.domain.kube.times import SECOND
-from ganger.queries.why.checks.registry import checks_of
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.next_steps.adding import with_next_steps
-from ganger.queries.why.question import why_job
-from ganger.queries.why.remedies.proving import with_remedies
+from ganger.why.checks.registry import checks_of
+from ganger.why.checks.runner import findings_of
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.next_steps.adding import with_next_steps
+from ganger.why.question import why_job
+from ganger.why.remedies.proving import with_remedies
 from support.commands.cli_world import Ganger
 from support.objects.job_objects import NODE, batch_job, made, owned, pod
 from support.objects.saved import SAVED

@@ -6,13 +6,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.explaining.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
+from ganger.domain.describing.figures import EntityAhead, Figures, OnNode, Reason, VerdictKind
 from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.queries.why.answer.explanation import at_level
+from ganger.why.answer.explanation import at_level
 from support.objects.build import GPU, START, MemoryLog, composite, group, node, pod
 
 GROUP = "PodGroup/default/trainer"

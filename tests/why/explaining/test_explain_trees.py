@@ -5,10 +5,10 @@ from collections.abc import Callable
 import msgspec
 import pytest
 
-from ganger.domain.explaining.figures import TreeNode, VerdictKind
+from ganger.domain.describing.figures import TreeNode, VerdictKind
 from ganger.domain.kube.messages import NO_VICTIMS
 from ganger.domain.log import events as ev
-from ganger.queries.why.answer.explanation import Explanation
+from ganger.why.answer.explanation import Explanation
 from support.objects.build import Manifest, MemoryLog, composite, fact, group, node, pod
 from support.objects.trees import NO_VICTIMS as UNHELPED
 from support.objects.trees import WRAP, inner, leaf, rack, within

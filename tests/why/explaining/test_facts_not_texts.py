@@ -5,10 +5,10 @@ from typing import Any
 import msgspec
 import pytest
 
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
 from ganger.domain.kube import messages
 from ganger.domain.scheduling.cycle import decide
+from ganger.why.explaining.explain import explain
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from support.objects.build import MemoryLog, composite, group, node, pod
 
 

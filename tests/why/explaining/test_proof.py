@@ -6,10 +6,10 @@ from typing import Any
 from hypothesis import event, given
 from hypothesis import strategies as st
 
-from ganger.domain.explaining.proofs.infeasibility import infeasible
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.why.explaining.proofs.infeasibility import infeasible
 from support.objects.build import MemoryLog, group, node, pod
 
 GANG = "PodGroup/default/trainer"

@@ -7,16 +7,16 @@ import pytest
 
 from ganger.cli.main import run
 from ganger.cli.text.short_answer import USUAL_LINES
-from ganger.domain.counterfactuals.changes import as_asked
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.question import advised, why, why_job
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import configuration
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.changes import as_asked
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import advised, why, why_job
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

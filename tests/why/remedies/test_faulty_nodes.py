@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why.question import why_job
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from support.objects.build import composite, group, node, pod
 from support.objects.gpu_cluster import GpuCluster, job, nodes
 from support.objects.trees import leaf, within

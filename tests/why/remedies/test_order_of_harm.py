@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why.question import why_job
+from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 from support.objects.build import node, pod
 from support.paths import TESTS
 from support.questions.asking import REPORTS, answer, case_of, named_case, report

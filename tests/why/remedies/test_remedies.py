@@ -4,20 +4,20 @@ import json
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
 from ganger.domain.findings.harm import SMALLER, ranked_remedies
 from ganger.domain.findings.phrase import Audience
-from ganger.queries.why.answer.shown_remedies import helpful_changes
-from ganger.queries.why.case.edit_commands import commands_for
-from ganger.queries.why.case.planned_pods import ALL_ROLES, QueuePlacing, planned
-from ganger.queries.why.checks.runner import findings_of
-from ganger.queries.why.remedies.proving import with_remedies
-from ganger.queries.why.remedies.side_effects import with_side_effects
-from ganger.replay.comparing.applying import apply_any
-from ganger.replay.comparing.whatif import whatif
+from ganger.whatif.applying import apply_any
+from ganger.whatif.whatif import whatif
+from ganger.why.answer.shown_remedies import helpful_changes
+from ganger.why.case.edit_commands import commands_for
+from ganger.why.case.planned_pods import ALL_ROLES, QueuePlacing, planned
+from ganger.why.checks.runner import findings_of
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.remedies.proving import with_remedies
+from ganger.why.remedies.side_effects import with_side_effects
 from support.questions.creating import case_of, job, spec_of, thing
 
 GPU = "nvidia.com/gpu"

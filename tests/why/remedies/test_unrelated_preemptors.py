@@ -2,12 +2,12 @@
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.queries.why.remedies.help_search import preempting_others
-from ganger.queries.why.trial.trial import Trial
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.remedies.help_search import preempting_others
+from ganger.why.trial.trial import Trial
 from support.questions.helping import changes_on
 from support.running.binding_world import BindingWorld
 from support.running.observed import added, observed

@@ -7,16 +7,16 @@ import pytest
 from hypothesis import HealthCheck, event, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.would_help import HelpfulChanges
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
-from ganger.queries.times.moments import Moment
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.kept_help import HelpQuestion, KeptHelp, change_names
-from ganger.queries.why.question import advised
-from ganger.replay.comparing.tried_help import HelpTrials
+from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store
+from ganger.whatif.tried_help import HelpTrials
+from ganger.why.case.case import Case
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.would_help import HelpfulChanges
+from ganger.why.kept_help import HelpQuestion, KeptHelp, change_names
+from ganger.why.question import advised
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.strategies import priority_class
 from support.objects.trees import leaf, within

@@ -6,15 +6,15 @@ import pytest
 from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.counterfactuals.cordons import remove_cordon
-from ganger.domain.counterfactuals.deletions import remove_others
-from ganger.domain.counterfactuals.goal import goal_for
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.counterfactuals.trials import fewest_enough, least_enough
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, PutObject
-from ganger.queries.why.trial.trial import Trial
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
+from ganger.why.counterfactuals.cordons import remove_cordon
+from ganger.why.counterfactuals.deletions import remove_others
+from ganger.why.counterfactuals.goal import goal_for
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.trials import fewest_enough, least_enough
+from ganger.why.trial.trial import Trial
 from support.objects.build import group, node, pod
 from support.questions.helping import changes_on
 from support.running.binding_world import BindingWorld

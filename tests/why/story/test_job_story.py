@@ -8,8 +8,8 @@ from fastapi.testclient import TestClient
 from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.story import story_of
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.story import story_of
 from support.objects.build import node, pod
 from support.questions.asking import report
 from support.running.observed import observed, refused

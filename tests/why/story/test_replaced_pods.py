@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.story import story_of
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.story import story_of
 from support.objects.build import node
 from support.objects.job_objects import TEMPLATE, made, owned
 from support.questions.creating import thing

@@ -1,9 +1,9 @@
 """A preemption that is called off is not told as an eviction."""
 
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.story import story_of
 from ganger.store.log import EventLog
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.story import story_of
 from support.running.staged_failures import StagedFailures
 
 

@@ -15,12 +15,12 @@ from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.queries.story.excerpt import Excerpt
-from ganger.queries.story.story import story_of
-from ganger.queries.why.question import why
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import open_store
 from ganger.testing.manifests import leaf
+from ganger.why.question import why
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.story import story_of
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.loop import Worker

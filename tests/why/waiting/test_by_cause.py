@@ -6,13 +6,13 @@ from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
-from ganger.live.observing.observer import Observer
-from ganger.queries.overview import overview_at
-from ganger.queries.story.excerpt import Edge, Excerpt
-from ganger.queries.story.story import story_of
-from ganger.queries.waiting.by_cause import JobsByCause
-from ganger.queries.why import many_jobs
-from ganger.queries.why.question import why
+from ganger.domain.observing.observer import Observer
+from ganger.why import many_jobs
+from ganger.why.overview import overview_at
+from ganger.why.question import why
+from ganger.why.story.excerpt import Edge, Excerpt
+from ganger.why.story.story import story_of
+from ganger.why.waiting.by_cause import JobsByCause
 from support.objects.build import group, node, pod
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made
 from support.objects.job_objects import pod as pod_of

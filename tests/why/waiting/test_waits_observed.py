@@ -5,12 +5,12 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.counterfactuals.search_budget import SearchBudget
-from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.queries.past.timeline import timeline
-from ganger.queries.why.answer.explanation import Explanation
-from ganger.queries.why.question import why
+from ganger.history.timeline import timeline
+from ganger.why.answer.explanation import Explanation
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why
 from support.objects.build import group, node, pod
 from support.running.observed import Change, added, observed
 

@@ -6,10 +6,10 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.queries.times.moments import Moment
-from ganger.replay.comparing.whatif import whatif
+from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from ganger.testing.memory_cluster import MemoryCluster
+from ganger.whatif.whatif import whatif
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.manager import ControllerManager

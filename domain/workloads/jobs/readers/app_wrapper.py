@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.reader import JobFacts, JobReader, PodRole
-from ganger.live.jobs.readers.general import GeneralReader, general_kind
-from ganger.live.read_kinds.declaration import Fields, ReadKind, Value, fields
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.kept.declaration import Fields, ReadKind, Value, fields
 
 _WRAPPED: Final = "wrapped"
 _LABEL: Final = "workload.codeflare.dev/appwrapper"
@@ -111,7 +111,7 @@ class AppWrapperReader(GeneralReader):
         return {_WRAPPED: list(map(self._entry, components))} if isinstance(components, list) else {}
 
     def _entry(self, component: Any) -> dict[str, Any]:
-        from ganger.live.read_kinds.keeping import only  # slow to load, and seldom needed here
+        from ganger.domain.workloads.read_kinds.keeping import only  # slow to load, and seldom needed here
 
         template, kind = _at(component, ".template"), _at(component, ".template.kind")
         group = str(_at(template, ".apiVersion")).rpartition("/")[0]

@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.operators import WATCHED, watched_namespaces
-from ganger.live.jobs.reader import (
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.operators import WATCHED, watched_namespaces
+from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
@@ -17,7 +17,7 @@ from ganger.live.jobs.reader import (
     is_active,
     unfilled,
 )
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))

@@ -6,10 +6,10 @@ from itertools import islice
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.reader import JobFacts, OperatorStatus, Progress
-from ganger.live.jobs.readers.general import GeneralReader
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.reader import JobFacts, OperatorStatus, Progress
+from ganger.domain.workloads.jobs.readers.general import GeneralReader
+from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 
 _LOCKS: Final = ("semaphore", "mutex")
 _MOST_STEPS: Final = 8

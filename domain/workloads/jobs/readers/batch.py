@@ -7,10 +7,10 @@ from ganger.domain.kube.job_indexes import count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING, decides_own_group, gang_minimum
-from ganger.live.jobs.owners import JOB_NAME
-from ganger.live.jobs.reader import (
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING, decides_own_group, gang_minimum
+from ganger.domain.workloads.jobs.owners import JOB_NAME
+from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
@@ -20,7 +20,7 @@ from ganger.live.jobs.reader import (
     is_active,
     unfilled,
 )
-from ganger.live.read_kinds.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
 JOB_SPEC: Final = fields(
     "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",

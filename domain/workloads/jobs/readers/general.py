@@ -9,8 +9,8 @@ from typing import Any, ClassVar, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.reader import (
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
@@ -19,7 +19,7 @@ from ganger.live.jobs.reader import (
     Progress,
     is_active,
 )
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 
 _KEPT: Final = fields(
     spec=fields("suspend", runPolicy=fields("suspend")),

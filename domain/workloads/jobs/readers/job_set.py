@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.owners import JOB_SET_NAME
-from ganger.live.jobs.reader import (
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.owners import JOB_SET_NAME
+from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
@@ -18,8 +18,8 @@ from ganger.live.jobs.reader import (
     Progress,
     is_active,
 )
-from ganger.live.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, fields
+from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields
 
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"

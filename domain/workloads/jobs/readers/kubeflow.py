@@ -6,10 +6,18 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import dotted, sections_of
-from ganger.live.jobs.owners import TRAINING_JOB_NAME
-from ganger.live.jobs.reader import JobChild, JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
-from ganger.live.read_kinds.declaration import CONDITIONS, Fields, ReadKind, Value, fields
+from ganger.domain.workloads.jobs.manifests import dotted, sections_of
+from ganger.domain.workloads.jobs.owners import TRAINING_JOB_NAME
+from ganger.domain.workloads.jobs.reader import (
+    JobChild,
+    JobFacts,
+    JobReader,
+    OperatorStatus,
+    Order,
+    PodRole,
+    Progress,
+)
+from ganger.domain.workloads.kept.declaration import CONDITIONS, Fields, ReadKind, Value, fields
 
 _REPLICAS: Final[Fields] = {"*": fields("replicas restartPolicy", template=Value.POD_TEMPLATE)}
 _RUN_POLICY: Final = fields(

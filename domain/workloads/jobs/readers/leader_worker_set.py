@@ -6,9 +6,9 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.owners import LEADER_WORKER_SET_NAME
-from ganger.live.jobs.reader import (
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.owners import LEADER_WORKER_SET_NAME
+from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
@@ -19,7 +19,7 @@ from ganger.live.jobs.reader import (
     Progress,
     is_active,
 )
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
 _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"

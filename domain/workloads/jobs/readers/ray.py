@@ -6,9 +6,9 @@ from typing import Any, Final
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.owners import RAY_CLUSTER_NAME
-from ganger.live.jobs.reader import (
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.owners import RAY_CLUSTER_NAME
+from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
@@ -19,9 +19,9 @@ from ganger.live.jobs.reader import (
     is_active,
     unfilled,
 )
-from ganger.live.jobs.readers.general import GeneralReader, general_kind
-from ganger.live.read_kinds.declaration import CONDITIONS, ReadKind, Value, fields
-from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
 _NODE_TYPE: Final = "ray.io/node-type"

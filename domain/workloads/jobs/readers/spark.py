@@ -8,12 +8,17 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.owners import SPARK_NAME
-from ganger.live.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
-from ganger.live.jobs.readers.spark_conf import SPARK_CONF, UNREAD, unread_properties, with_spark_conf
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
-from ganger.live.read_kinds.pod_templates import SECURITY_CONTEXT
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.owners import SPARK_NAME
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
+from ganger.domain.workloads.jobs.readers.spark_conf import (
+    SPARK_CONF,
+    UNREAD,
+    unread_properties,
+    with_spark_conf,
+)
+from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _AS_IN_A_POD: Final = (
     "affinity nodeSelector priorityClassName runtimeClassName schedulerName tolerations".split()

@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.live.jobs.manifests import Section
-from ganger.live.read_kinds.declaration import fields
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.kept.declaration import fields
 
 UNREAD: Final = "unreadSparkConf"
 """The derived field that names the properties which shape the Pods, and whose values are not kept."""

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
-from ganger.live.jobs.manifests import Section, sections_of
-from ganger.live.jobs.owners import VOLCANO_JOB_NAME
-from ganger.live.jobs.reader import JobFacts, JobReader, Order, PodRole
-from ganger.live.read_kinds.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.owners import VOLCANO_JOB_NAME
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, Order, PodRole
+from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 
 
 class VolcanoJobReader(JobReader):

@@ -12,17 +12,27 @@ from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.reader import JobPart, PodRole
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.jobs.view import JobView
-from ganger.live.queues.kueue.reading import QUEUE_LABEL, KueueReading, invalid_object, kueue_reading
-from ganger.live.queues.kueue.workloads import StoredWorkload, admission_gates, claims_of, pod_set_of
-from ganger.live.read_kinds.declaration import (
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.reader import JobPart, PodRole
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.kept.declaration import (
     MIN_PARALLELISM,
     SLICE_LAYERS,
     SLICE_TOPOLOGY,
     TOPOLOGY_ANNOTATIONS,
+)
+from ganger.domain.workloads.queues.kueue.reading import (
+    QUEUE_LABEL,
+    KueueReading,
+    invalid_object,
+    kueue_reading,
+)
+from ganger.domain.workloads.queues.kueue.workloads import (
+    StoredWorkload,
+    admission_gates,
+    claims_of,
+    pod_set_of,
 )
 
 PRIORITY_LABEL: Final = "kueue.x-k8s.io/priority-class"

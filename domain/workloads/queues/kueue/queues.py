@@ -17,7 +17,7 @@ from ganger.domain.quota.objects import (
     ResourceFlavor,
     ResourceGroup,
 )
-from ganger.live.jobs.manifests import Section, dotted
+from ganger.domain.workloads.jobs.manifests import Section, dotted
 
 _OF_V1BETA1: Final = {"Borrow": "MayStopSearch", "Preempt": "MayStopSearch"}
 

@@ -16,15 +16,20 @@ from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
 from ganger.domain.quota.order import Place, place_of
 from ganger.domain.state.state import State
-from ganger.live.creation.wrong_amounts import wrong_amount
-from ganger.live.jobs.manifests import Section
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.queues.kueue import queues
-from ganger.live.queues.kueue.workloads import StoredWorkload, claims_of, pod_requests, read_workload
-from ganger.live.read_kinds import kueue as kinds
-from ganger.live.read_kinds.declaration import REPLACED_SLICE, ReadKind
-from ganger.live.read_kinds.objects import is_kind_read, object_of, objects_of_kind
-from ganger.live.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
+from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.kept.declaration import REPLACED_SLICE, ReadKind
+from ganger.domain.workloads.queues.kueue import queues
+from ganger.domain.workloads.queues.kueue.workloads import (
+    StoredWorkload,
+    claims_of,
+    pod_requests,
+    read_workload,
+)
+from ganger.domain.workloads.read_kinds import kueue as kinds
+from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 
 QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"

@@ -18,7 +18,7 @@ from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.quota.answers import TopologyQuestion
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.state import State
-from ganger.live.queues.kueue.reading import kueue_reading
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 
 _HOSTNAME: Final = "kubernetes.io/hostname"
 

@@ -16,9 +16,15 @@ from ganger.domain.kube.node_selectors import Term
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.resources import PODS, effective_requests
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, Pair, QuotaReservation
-from ganger.live.jobs.manifests import Section, dotted
-from ganger.live.queues.kueue.queues import amounts_in, labels_in, requirements_in, signed, tolerations_in
-from ganger.live.read_kinds.declaration import ADMISSION_GATES, REPLACED_SLICE
+from ganger.domain.workloads.jobs.manifests import Section, dotted
+from ganger.domain.workloads.kept.declaration import ADMISSION_GATES, REPLACED_SLICE
+from ganger.domain.workloads.queues.kueue.queues import (
+    amounts_in,
+    labels_in,
+    requirements_in,
+    signed,
+    tolerations_in,
+)
 
 _NEW_AGE: Final = ("PodsReadyTimeout", "AdmissionCheck")
 """After an eviction for one of these reasons, a Workload goes to the end of its queue."""

@@ -11,10 +11,10 @@ from ganger.cli.console import align, fitted, note, print_json
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.wording import so_many
-from ganger.queries.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import visible
 
 if TYPE_CHECKING:
-    from ganger.queries.disagreements.listing import DisagreementList, SchedulerDisagreement
+    from ganger.why.disagreements.listing import DisagreementList, SchedulerDisagreement
 
 
 @click.command()
@@ -51,7 +51,7 @@ def command(
     """
     from ganger.cli.named_objects import find_object
     from ganger.cli.source.choose import open_for_reading
-    from ganger.queries.disagreements.listing import disagreements
+    from ganger.why.disagreements.listing import disagreements
 
     with open_for_reading(settings) as cluster:
         first, last = (
@@ -87,7 +87,7 @@ def _lines(found: "SchedulerDisagreement") -> list[str]:
 
 
 def _as_list(found: "SchedulerDisagreement") -> str:
-    from ganger.queries.tables.dumping import dump
+    from ganger.tables.dumping import dump
 
     comment = "".join(f"# {line}\n" for line in _lines(found))
     return comment + dump({"apiVersion": "v1", "kind": "List", "items": list(found.manifests)}, "yaml")

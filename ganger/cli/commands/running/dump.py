@@ -50,10 +50,10 @@ def command(
     """
     from ganger.cli.counts import counted
     from ganger.cli.whole_files import whole_or_not_at_all
-    from ganger.live.advising.missing_rights import summed_up
-    from ganger.live.api_server.opening import open_cluster
-    from ganger.live.reading.dumping import write_dump
-    from ganger.live.reading.files import Tally
+    from ganger.domain.workloads.read_scope import summed_up
+    from ganger.sources.api_server.opening import open_cluster
+    from ganger.sources.reading.dumping import write_dump
+    from ganger.sources.reading.files import Tally
     from ganger.store.files.compression import open_archive
 
     tally = Tally()

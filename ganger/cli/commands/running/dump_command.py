@@ -11,7 +11,7 @@ from ganger.cli.console import note
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.kubectl_flags import flags_of
 from ganger.domain.kube.kinds import Kind
-from ganger.live.api_server.overrides import Overrides
+from ganger.sources.api_server.overrides import Overrides
 
 
 @click.command()
@@ -32,9 +32,9 @@ def command(settings: Settings, context: str | None, kubeconfig: Path | None) ->
 
 def _kinds(context: str | None, kubeconfig: Path | None, overrides: Overrides) -> Sequence[Kind]:
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
-    from ganger.live.api_server.errors import NoKubeconfig, Unreachable
-    from ganger.live.api_server.opening import find_access, kinds_to_read
-    from ganger.live.reading.needed_kinds import EVERYWHERE
+    from ganger.domain.workloads.needed_kinds import EVERYWHERE
+    from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
+    from ganger.sources.api_server.opening import find_access, kinds_to_read
 
     try:
         return kinds_to_read(find_access(context, kubeconfig, overrides=overrides))

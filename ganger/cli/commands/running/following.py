@@ -16,12 +16,12 @@ from ganger.cli.moments import Retention
 from ganger.cli.options import Command
 from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Ending
-from ganger.live.api_server.overrides import NO_OVERRIDES
+from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 if TYPE_CHECKING:
     from ganger.cli.recording import Follower
     from ganger.domain.log.events import Keep
-    from ganger.live.api_server.client import ApiClient
+    from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster
 
 KEEPS_ALL = (
@@ -103,9 +103,9 @@ def follow_cluster(
         from ganger.cli.memory_arenas import use_one_arena
         from ganger.cli.open_cluster import open_for_writing
         from ganger.cli.recording import monitored, prepared_server, recording, serve_until
-        from ganger.live.api_server.client import ApiClient
-        from ganger.live.api_server.opening import find_access
         from ganger.replay.exporting.retention import retaining
+        from ganger.sources.api_server.client import ApiClient
+        from ganger.sources.api_server.opening import find_access
 
         use_one_arena()
         with (

@@ -10,8 +10,8 @@ from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import Keep
-    from ganger.live.api_server.client import ApiClient
-    from ganger.live.recording.starting_over import LastingRecorder
+    from ganger.record.starting_over import LastingRecorder
+    from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster
 
 
@@ -29,7 +29,7 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
     """
 
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "LastingRecorder":
-        from ganger.live.recording.starting_over import LastingRecorder
+        from ganger.record.starting_over import LastingRecorder
 
         return LastingRecorder(cluster, client, namespaces=namespaces, keep=keep)
 

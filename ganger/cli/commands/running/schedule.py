@@ -13,8 +13,8 @@ from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import Keep, SchedulerConfigured
-    from ganger.live.api_server.client import ApiClient
-    from ganger.live.scheduling.scheduler import Replica
+    from ganger.schedule.scheduler import Replica
+    from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster
 
 _LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
@@ -55,9 +55,9 @@ def command(
         raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
 
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
-        from ganger.live.recording.handover import SchedulerRole
-        from ganger.live.scheduling.scheduler import Replica
-        from ganger.queries.why.because import because
+        from ganger.record.handover import SchedulerRole
+        from ganger.schedule.scheduler import Replica
+        from ganger.why.because import because
 
         role = SchedulerRole(name, preempt_others)
         return Replica(cluster, client, role, keep=keep, config=config, because=because)

@@ -22,7 +22,7 @@ from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, pass
 from ganger.cli.stop_signals import Ending, unwinding
 
 if TYPE_CHECKING:
-    from ganger.live.recording.recorder import Recorder
+    from ganger.record.recorder import Recorder
 
 
 @click.command()
@@ -104,11 +104,11 @@ def _followed(
     None if the user may not watch the Pods.
     """
     from ganger.cli.open_cluster import open_for_writing
-    from ganger.live.advising.missing_rights import summed_up
-    from ganger.live.api_server.client import ApiClient
-    from ganger.live.api_server.opening import find_access
-    from ganger.live.api_server.watch_rights import watch_rights
-    from ganger.live.recording.recorder import Recorder
+    from ganger.domain.workloads.read_scope import summed_up
+    from ganger.record.recorder import Recorder
+    from ganger.sources.api_server.client import ApiClient
+    from ganger.sources.api_server.opening import find_access
+    from ganger.sources.api_server.watch_rights import watch_rights
 
     access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     client = opened.enter_context(closing(ApiClient(access)))

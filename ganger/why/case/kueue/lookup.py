@@ -2,17 +2,17 @@
 
 from typing import TYPE_CHECKING
 
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.why.case.case import Case
 
 if TYPE_CHECKING:
-    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+    from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
 def queued_workload(case: Case) -> "QueuedWorkload | None":
     """None if the job is not Kueue's, if it has ended, or if no ClusterQueue was read."""
     if CLUSTER_QUEUE.name not in case.state.read_objects:
         return None
-    from ganger.queries.why.case.kueue.queued_workload import read_workload
+    from ganger.why.case.kueue.queued_workload import read_workload
 
     return case.once(read_workload)

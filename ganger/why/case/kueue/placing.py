@@ -7,12 +7,12 @@ from ganger.domain.kube.resources import PODS, at_rest
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.quota.answers import FlavorGrade, Grade
 from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
-from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import fewer_pods
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.trial.queue_placing import ALL_ROLES, QueuePlacing
+from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.case.case import Case
+from ganger.why.case.job_size import fewer_pods
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.trial.queue_placing import ALL_ROLES, QueuePlacing
 
 
 def flavors_of(queued: QueuedWorkload) -> dict[str, list[str]]:

@@ -15,14 +15,14 @@ from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObject
 from ganger.domain.quota.settle import settle
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
-from ganger.live.jobs.reader import JobPart
-from ganger.live.queues.kueue.job_workloads import workload_of
-from ganger.live.queues.kueue.reading import kueue_reading
-from ganger.live.queues.kueue.topology import TopologyRoom
-from ganger.live.read_kinds.kueue import WORKLOAD_PRIORITY_CLASS
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.queues_now import QueuesNow
-from ganger.queries.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
+from ganger.domain.workloads.read_kinds.kueue import WORKLOAD_PRIORITY_CLASS
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.queues_now import QueuesNow
+from ganger.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
 
 _RETRY_US: Final = 11 * SECOND
 """Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""

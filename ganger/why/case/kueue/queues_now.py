@@ -6,19 +6,19 @@ from functools import cached_property
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.observing.gangs.memberships import also_called
 from ganger.domain.quota.admission import Admissions
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
-from ganger.live.jobs.viewing import view_of
-from ganger.live.observing.memberships import also_called
-from ganger.live.queues.kueue.reading import quota_objects
-from ganger.live.queues.kueue.topology import TopologyRoom
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.kueue.stored import condition_of
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.domain.workloads.queues.kueue.reading import quota_objects
+from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.kueue.stored import condition_of
 
 
 class QueuesNow:

@@ -3,10 +3,10 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.live.read_kinds.declaration import REPLACED_SLICE
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.kept.declaration import REPLACED_SLICE
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.case.case import Case
 
 
 def stored_workload(case: Case) -> dict[str, Any] | None:
@@ -16,7 +16,7 @@ def stored_workload(case: Case) -> dict[str, Any] | None:
 def _stored(case: Case) -> dict[str, Any] | None:
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
-    from ganger.live.observing.memberships import also_called
+    from ganger.domain.observing.gangs.memberships import also_called
 
     groups = case.job.groups or (case.unit.group if case.unit else None,)
     keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)

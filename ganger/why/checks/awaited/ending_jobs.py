@@ -5,8 +5,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
-from ganger.domain.counterfactuals.rivals import needs_only_resources, single_pods
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.finding import BEFORE_NODES_CODES, Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
@@ -15,20 +14,21 @@ from ganger.domain.state.asks import demand_of
 from ganger.domain.state.deadlines import longest_run
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.refused import Demand
-from ganger.live.jobs.ownership import ownership_in
-from ganger.live.jobs.registry import READERS
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.awaited.standstill import standstill_of
-from ganger.queries.why.checks.pod_faults import pods_needed
-from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one, has_lone_pods
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.domain.workloads.jobs.ownership import ownership_in
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.standstill import standstill_of
+from ganger.why.checks.pod_faults import pods_needed
+from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one, has_lone_pods
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods
 from ganger.worker.object_views import record_of
 
 if TYPE_CHECKING:
     from ganger.domain.quota.answers import FlavorGrade
     from ganger.domain.quota.objects import KueueWorkload
-    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+    from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
 _OF_TURNS: Final = frozenset(
@@ -157,7 +157,7 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     state, unit = case.state, case.unit
     entity = None if unit is None else unit.entity
     if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):
-        from ganger.queries.why.case.planned_pods import planned
+        from ganger.why.case.planned_pods import planned
 
         state, entity = (plan := planned(case)).trial.state, plan.entity
     if entity is None or (demand := demand_of(state, entity)) is None:
@@ -273,7 +273,7 @@ def has_nodes_of_flavors(queued: "QueuedWorkload") -> bool | None:
 
 def _needs_of_pod_sets(queued: "QueuedWorkload") -> Iterator[Demand]:
     """Yield for each pod set what it needs of the nodes of the first flavor that can serve it."""
-    from ganger.queries.why.case.kueue.placing import shape_in_flavors
+    from ganger.why.case.kueue.placing import shape_in_flavors
 
     for pods in queued.workload.pod_sets:
         grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.can_serve)

@@ -5,14 +5,14 @@ from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.trials import fewest_enough
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.deadlines import soonest_first
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.ending_jobs import can_end, lacks_pods, runs_later
-from ganger.queries.why.checks.awaited.standstill import Standstill, ending, examines_others, standstill_of
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.ending_jobs import can_end, lacks_pods, runs_later
+from ganger.why.checks.awaited.standstill import Standstill, ending, examines_others, standstill_of
+from ganger.why.counterfactuals.trials import fewest_enough
 
 MOST_EXAMINED: Final = 100
 _MOST_TOLD: Final = 2

@@ -5,10 +5,10 @@ from collections.abc import Collection
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.objects import ClusterQueue
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, examined
-from ganger.queries.why.checks.awaited.standstill import examines_others
-from ganger.queries.why.checks.queue.kueue.more_quota import shortages
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.awaited.examined import MOST_EXAMINED, examined
+from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.checks.queue.kueue.more_quota import shortages
 
 
 def with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:

@@ -4,9 +4,8 @@ from collections.abc import Iterable, Iterator
 from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ganger.domain.counterfactuals.rivals import single_pods, waiting_rivals
-from ganger.domain.explaining.queue_listing import order_at
-from ganger.domain.explaining.waiting.contention import entity_waits_since
+from ganger.domain.describing.contention import entity_waits_since
+from ganger.domain.describing.queue_listing import order_at
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.readable_amounts import scarce_first
@@ -14,13 +13,14 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.awaited.ending_jobs import may_get_nodes
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import may_get_nodes
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.counterfactuals.rivals import single_pods, waiting_rivals
 
 if TYPE_CHECKING:
-    from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+    from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
 class Line(NamedTuple):
@@ -150,7 +150,7 @@ def _in_kueue(queued: "QueuedWorkload") -> Line | None:
 
 def in_gang_queue(case: Case, *, without_pods: bool = False) -> Line | None:
     """Return the line in a Queue of Volcano or KAI; with `without_pods`, only the gangs without Pods."""
-    from ganger.queries.why.checks.queue import kai, volcano
+    from ganger.why.checks.queue import kai, volcano
 
     read = next((each.gang_of(case) for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
     if read is None:

@@ -8,12 +8,12 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.reader import is_active
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, standstills_among, with_standstills
-from ganger.queries.why.checks.awaited.standstill import examines_others
-from ganger.queries.why.checks.pod_faults import pods_needed
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.examined import MOST_EXAMINED, standstills_among, with_standstills
+from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.checks.pod_faults import pods_needed
+from ganger.why.checks.scheduling.free_room import FreeRoom
 
 
 def with_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -> Finding:

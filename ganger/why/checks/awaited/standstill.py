@@ -16,17 +16,17 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.reader import is_active
-from ganger.live.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.kubelet import containers_in
-from ganger.queries.why.case.case import SCHEDULED_KINDS, Case
-from ganger.queries.why.case.kueue.stored import condition_of, has_finished, is_admitted, stored_workload
-from ganger.queries.why.checks.outlook import outlook_of
-from ganger.queries.why.checks.program_logs import KUEUE, checking_program
-from ganger.queries.why.checks.registry import checks_of
-from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
-from ganger.queries.why.checks.started import enough_run, runs
+from ganger.domain.workloads.jobs.reader import is_active
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.kueue.stored import condition_of, has_finished, is_admitted, stored_workload
+from ganger.why.checks.outlook import outlook_of
+from ganger.why.checks.program_logs import KUEUE, checking_program
+from ganger.why.checks.registry import checks_of
+from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one
+from ganger.why.checks.started import enough_run, runs
 from ganger.worker.object_views import record_of
 
 _JOB_UID: Final = "kueue.x-k8s.io/job-uid"
@@ -192,7 +192,7 @@ def _open_workload(case: Case) -> Ref | None:
 
 def _does_work(case: Case) -> bool:
     """Whether the job has started, or runs Pods that do not need the other Pods."""
-    from ganger.queries.why.checks.scheduling.deadlock import CHECK as DEADLOCK
+    from ganger.why.checks.scheduling.deadlock import CHECK as DEADLOCK
 
     return enough_run(case) or (
         ends_one_by_one(case) and _has_running_pods(case) and not any(DEADLOCK.run(case))
@@ -205,7 +205,7 @@ def _has_running_pods(case: Case) -> bool:
 
 def _lasting_cause(case: Case) -> Finding | None:
     """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
-    from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
+    from ganger.why.checks.scheduling.autoscaler import scale_up_answers
 
     checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
     findings = headline_first(found for each in checks if each.applies(case) for found in each.run(case))
@@ -260,7 +260,7 @@ def _time_limit(case: Case) -> str:
 
 def _deleting_job(case: Case, *, does_no_work: bool) -> Remedy | None:
     """None if the object of the job was not read. Only a leftover or a deadlock `does_no_work`."""
-    from ganger.queries.why.case.job_edits import deleting
+    from ganger.why.case.job_edits import deleting
 
     remedy = deleting([case.job], ending(case, [case.ref]))
     return structs.replace(remedy, stops_no_work=does_no_work) if remedy.commands else None

@@ -9,10 +9,10 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.volumes.facts import VolumeClaimFacts
-from ganger.live.reporters.binder import provisioning_failure
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.domain.workloads.reporters.binder import provisioning_failure
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
 
 
 class ClaimsNotReady(Check):

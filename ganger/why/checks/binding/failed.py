@@ -8,12 +8,12 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Pod
-from ganger.live.reporters.binder import bind_failure
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.queries.why.checks.program_logs import reading_program_log, scheduler_called
-from ganger.queries.why.checks.progress import stalled_us
+from ganger.domain.workloads.reporters.binder import bind_failure
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.program_logs import reading_program_log, scheduler_called
+from ganger.why.checks.progress import stalled_us
 
 _PLUGINS: Final = {
     "VolumeBinding": ("its volumes did not become ready", "check the claims and their provisioner"),

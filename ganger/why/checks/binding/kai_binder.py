@@ -16,16 +16,16 @@ from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.operators import Operator
-from ganger.live.read_kinds.kai_binder import BIND_REQUEST
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.binder import bind_failure
-from ganger.live.reporters.kubelet import containers_in
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kai_gangs import kai_gangs, last_start
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.queries.why.checks.program_logs import Program, checking_program
+from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.read_kinds.kai_binder import BIND_REQUEST
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.reporters.binder import bind_failure
+from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.why.case.case import Case
+from ganger.why.case.kai_gangs import kai_gangs, last_start
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.program_logs import Program, checking_program
 
 _PATIENCE_US: Final = 60 * SECOND
 """A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""

@@ -6,12 +6,12 @@ from typing import Final
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.jobs.owners import owner_of
-from ganger.queries.why.case.absent_members import Shortfall, shortfall_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.progress import unless_settled
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.why.case.absent_members import Shortfall, shortfall_of
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.progress import unless_settled
 
 _SUMMARY: Final = ("its gang is below its minimum",)
 

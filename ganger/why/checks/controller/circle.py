@@ -13,12 +13,12 @@ from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
-from ganger.live.jobs.reader import Order, is_active
-from ganger.live.read_kinds.published_policy import published_policy
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts
+from ganger.domain.workloads.jobs.reader import Order, is_active
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import going_parts
 
 _OF_GANGS: Final = ("minCount", "minAvailable", "minMember")
 """What schedulers call the minimum of a gang in their messages."""

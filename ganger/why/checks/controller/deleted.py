@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ObjectGone
-from ganger.queries.past.history import newest_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import metadata_of
+from ganger.history.history import newest_of
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import metadata_of
 
 
 def deletion_of(case: Case) -> str | None:

@@ -8,14 +8,14 @@ from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stag
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
-from ganger.live.jobs.reader import JobFacts, JobPart
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts, metadata_of, top_facts
-from ganger.queries.why.checks.scheduling.stuck_holders import steps_for_stuck
-from ganger.queries.why.trial.overdue_pods import is_overdue
+from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import going_parts, metadata_of, top_facts
+from ganger.why.checks.scheduling.stuck_holders import steps_for_stuck
+from ganger.why.trial.overdue_pods import is_overdue
 
 
 class EndedCheck(Check):

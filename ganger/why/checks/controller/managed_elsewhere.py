@@ -4,11 +4,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import needs_no_room
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts
-from ganger.queries.why.checks.started import runs_elsewhere
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import needs_no_room
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import going_parts
+from ganger.why.checks.started import runs_elsewhere
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 

@@ -13,16 +13,16 @@ from ganger.domain.findings.commands import kubectl_on, kubectl_set
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.live.jobs.reader import JobPart
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.cron_runs import cron_runs, is_cron_job
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.operators import with_operator
-from ganger.queries.why.checks.controller.parts import going_parts, look_at, metadata_of, setting
-from ganger.queries.why.checks.program_logs import checking_program, program_of
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.why.case.case import Case
+from ganger.why.case.cron_runs import cron_runs, is_cron_job
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.operators import with_operator
+from ganger.why.checks.controller.parts import going_parts, look_at, metadata_of, setting
+from ganger.why.checks.program_logs import checking_program, program_of
 
 if TYPE_CHECKING:
-    from ganger.live.jobs.cron_schedules import CronRuns
+    from ganger.why.case.cron_schedules import CronRuns
 
 _DEADLINE: Final = "startingDeadlineSeconds"
 _OF_A_RUN: Final = ("FailedCreate", "FailedDelete", "FailedGet")

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
-from ganger.live.jobs.readers.batch import BatchJobReader, CronJobReader
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.cron_runs import cron_runs
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import top_facts
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
+from ganger.why.case.case import Case
+from ganger.why.case.cron_runs import cron_runs
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import top_facts
 
 
 class NoJobYetCheck(Check):

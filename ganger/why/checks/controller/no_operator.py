@@ -5,10 +5,10 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Stage
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.controller.operators import is_unhandled, lacks_operator
-from ganger.queries.why.checks.controller.parts import top_facts
-from ganger.queries.why.checks.controller.pods_not_made import PodsNotMadeCheck
+from ganger.why.case.case import Case
+from ganger.why.checks.controller.operators import is_unhandled, lacks_operator
+from ganger.why.checks.controller.parts import top_facts
+from ganger.why.checks.controller.pods_not_made import PodsNotMadeCheck
 
 
 class NoOperatorCheck(PodsNotMadeCheck):

@@ -3,11 +3,11 @@
 from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.operators import has_no_status, is_operator_down, with_operator
-from ganger.queries.why.checks.controller.parts import is_general, look_at
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.operators import has_no_status, is_operator_down, with_operator
+from ganger.why.checks.controller.parts import is_general, look_at
 
 
 class NoPodsCheck(Check):

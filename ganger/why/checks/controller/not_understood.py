@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
+from ganger.advising.unread_kinds import how_to_get, refused_kind
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Phrase
-from ganger.live.advising.unread_kinds import how_to_get, refused_kind
-from ganger.live.jobs.owners import kind_word
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import needs_no_room
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.deleted import deletion_of
+from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import needs_no_room
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.deleted import deletion_of
 
 
 class NotUnderstoodCheck(Check):

@@ -5,14 +5,14 @@ from collections.abc import Iterator
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.live.creation.refusals import creation_refusal
-from ganger.live.jobs.reader import OperatorStatus, Order, Progress, is_active
-from ganger.live.jobs.viewing import view_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import failed_probe, look_at, top_facts
-from ganger.queries.why.checks.progress import unless_settled
-from ganger.queries.why.checks.started import enough_run, runs
+from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.jobs.reader import OperatorStatus, Order, Progress, is_active
+from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import failed_probe, look_at, top_facts
+from ganger.why.checks.progress import unless_settled
+from ganger.why.checks.started import enough_run, runs
 
 
 class OperatorStatusCheck(Check):

@@ -6,6 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.advising.unread_objects import has_read_pods
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
@@ -13,16 +14,15 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.advising.unread_objects import has_read_pods
-from ganger.live.jobs.operators import OPERATORS, WATCHED, Operator, is_like_operator
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.jobs.reader import JobPart
-from ganger.live.jobs.readers.apps import DeploymentReader
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.started import failing_containers, runs
+from ganger.domain.workloads.jobs.operators import OPERATORS, WATCHED, Operator, is_like_operator
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
+from ganger.why.checks.started import failing_containers, runs
 
 OF_KUBERNETES: Final = Operator("kube-controller-manager")
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z][a-z]*")

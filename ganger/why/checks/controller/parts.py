@@ -10,11 +10,11 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import SYSTEM
-from ganger.live.creation.refusals import creation_refusal
-from ganger.live.jobs.reader import FieldPath, JobFacts, JobPart
-from ganger.live.jobs.readers.general import GeneralReader
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
+from ganger.domain.workloads.jobs.readers.general import GeneralReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
 
 _QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
 

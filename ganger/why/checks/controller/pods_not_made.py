@@ -7,15 +7,15 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import number_of, of_its, so_many
-from ganger.live.advising.missing_rights import forbidden_resources
-from ganger.live.jobs.reader import JobPart, is_active
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import is_admitted
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.operators import is_unhandled, with_operator
-from ganger.queries.why.checks.controller.parts import (
+from ganger.domain.workloads.jobs.reader import JobPart, is_active
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.read_scope import forbidden_resources
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import is_admitted
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.operators import is_unhandled, with_operator
+from ganger.why.checks.controller.parts import (
     failed_probe,
     going_parts,
     is_suspended_by_queue,
@@ -23,8 +23,8 @@ from ganger.queries.why.checks.controller.parts import (
     queue_named,
     warnings_of,
 )
-from ganger.queries.why.checks.program_logs import KUEUE, checking_program, program_of, reading_program_log
-from ganger.queries.why.checks.progress import unless_settled
+from ganger.why.checks.program_logs import KUEUE, checking_program, program_of, reading_program_log
+from ganger.why.checks.progress import unless_settled
 
 
 class PodsNotMadeCheck(Check):

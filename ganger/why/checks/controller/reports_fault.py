@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted
 from ganger.domain.findings.phrase import Phrase
-from ganger.live.jobs.reader import JobPart, Progress
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import current_warning, is_general, look_at, top_facts
-from ganger.queries.why.checks.started import enough_run
+from ganger.domain.workloads.jobs.reader import JobPart, Progress
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import current_warning, is_general, look_at, top_facts
+from ganger.why.checks.started import enough_run
 
 
 class ReportsFaultCheck(Check):

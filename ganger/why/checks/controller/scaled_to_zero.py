@@ -3,10 +3,10 @@
 from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.live.jobs.manifests import dotted
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import setting, top_facts
+from ganger.domain.workloads.jobs.manifests import dotted
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import setting, top_facts
 
 
 class ScaledToZeroCheck(Check):

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts, look_at
-from ganger.queries.why.checks.started import enough_run
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import going_parts, look_at
+from ganger.why.checks.started import enough_run
 
 _NOT_FOUND: Final = ("SchedulingDependencyNotFound", "WorkloadNotFound", "PodGroupTemplateNotFound")
 

@@ -7,14 +7,14 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.wording import number_of
-from ganger.live.jobs.manifests import dotted
-from ganger.live.jobs.reader import FieldPath, JobPart
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import is_admitted
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts, is_general, is_suspended_by_queue, setting
-from ganger.queries.why.checks.progress import stalled_us
+from ganger.domain.workloads.jobs.manifests import dotted
+from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import is_admitted
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import going_parts, is_general, is_suspended_by_queue, setting
+from ganger.why.checks.progress import stalled_us
 
 
 class SuspendedCheck(Check):

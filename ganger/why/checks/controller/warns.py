@@ -4,12 +4,12 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.kube.times import rfc3339
-from ganger.live.creation.refusals import creation_refusal
-from ganger.live.jobs.reader import JobPart
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import current_warning, going_parts, is_general
-from ganger.queries.why.checks.started import enough_run
+from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import current_warning, going_parts, is_general
+from ganger.why.checks.started import enough_run
 
 
 class WarnsCheck(Check):

@@ -10,13 +10,13 @@ from ganger.domain.creation.defaults import defaults_of
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.quantities import milli
-from ganger.live.creation.missing_pods import MissingPods, as_pod
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.read_kinds.policies import (
+from ganger.domain.workloads.creation.missing_pods import MissingPods, as_pod
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
 )
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
     deletion,

@@ -8,13 +8,13 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.resources import quantity_of
-from ganger.live.creation.missing_pods import MissingPods
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.read_kinds.policies import (
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
 )
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
     knows_templates,

@@ -4,9 +4,9 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE
-from ganger.live.creation.missing_pods import MissingPods
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import Objection, TemplateCheck, resubmit
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import Objection, TemplateCheck, resubmit
 
 
 class NamespaceTerminating(TemplateCheck):

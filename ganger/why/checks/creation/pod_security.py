@@ -10,10 +10,10 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.wording import named
-from ganger.live.creation.missing_pods import MissingPods
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
     resubmit,

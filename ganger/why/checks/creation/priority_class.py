@@ -7,11 +7,11 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.state.unread_claims import never_read
-from ganger.live.advising.missing_rights import has_listed_all
-from ganger.live.creation.missing_pods import MissingPods
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.read_scope import has_listed_all
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
     knows_templates,

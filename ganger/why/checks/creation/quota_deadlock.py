@@ -14,17 +14,17 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.live.creation.missing_pods import spare_of
-from ganger.live.creation.wrong_amounts import wrong_amount
-from ganger.live.jobs.view import JobView
-from ganger.live.read_kinds.policies import RESOURCE_QUOTA
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.quota_rivals import demands_of
-from ganger.queries.why.checks.creation.quota_usage import uses_of
-from ganger.queries.why.checks.creation.template_check import CreationCheck
-from ganger.queries.why.checks.scheduling.deadlock import deadlock_finding, waits_for_its_pods
-from ganger.queries.why.checks.scheduling.empty_nodes import has_lone_pods
+from ganger.domain.workloads.creation.missing_pods import spare_of
+from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.history.lookup.jobs import all_jobs
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.quota_rivals import demands_of
+from ganger.why.checks.creation.quota_usage import uses_of
+from ganger.why.checks.creation.template_check import CreationCheck
+from ganger.why.checks.scheduling.deadlock import deadlock_finding, waits_for_its_pods
+from ganger.why.checks.scheduling.empty_nodes import has_lone_pods
 
 
 class _Share(NamedTuple):

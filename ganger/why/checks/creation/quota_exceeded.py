@@ -6,7 +6,6 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.trials import fewest_enough
 from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import (
     POD_OBJECTS,
@@ -23,24 +22,25 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
 from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.live.creation.missing_pods import spare_of
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.creation.wrong_amounts import wrong_amount
-from ganger.live.jobs.ownership import ownership_in
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.policies import RESOURCE_QUOTA
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.examined import examined
-from ganger.queries.why.checks.creation.quota_rivals import demands_of
-from ganger.queries.why.checks.creation.quota_usage import QuotaUse, uses_of
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.domain.workloads.creation.missing_pods import spare_of
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.jobs.ownership import ownership_in
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.examined import examined
+from ganger.why.checks.creation.quota_rivals import demands_of
+from ganger.why.checks.creation.quota_usage import QuotaUse, uses_of
+from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
     refused,
     retried,
     to_create,
 )
-from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one
+from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one
+from ganger.why.counterfactuals.trials import fewest_enough
 
 _CODE: Final = "creation.quotaExceeded"
 _OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
@@ -208,7 +208,7 @@ def _finding(
         never=not (case.job.bound or ends_one_by_one(case)) and any(gap.needed > gap.hard for gap in gaps),
     )
     if finding.never and case.level and not of_parts:
-        from ganger.queries.why.case.job_size import fewer_pods
+        from ganger.why.case.job_size import fewer_pods
 
         whole = {name: hard_of(quota) for name, quota in quotas.items()}
         too_many = sum(each.number for each in demands) - sum(passing(demands, whole))

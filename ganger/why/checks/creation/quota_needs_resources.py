@@ -6,14 +6,14 @@ from ganger.domain.creation.containers import containers_of
 from ganger.domain.creation.quotas import unspecified
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import named
-from ganger.live.creation.missing_pods import MissingPods
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.read_kinds.policies import (
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
     RESOURCE_QUOTA,
 )
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
     deletion,

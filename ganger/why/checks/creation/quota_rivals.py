@@ -10,10 +10,10 @@ from itertools import islice
 from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import Demand, is_in_scope, usage_of
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.waiting.wait import MOST_LISTED
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import is_held_before, to_create
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.wait import MOST_LISTED
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import is_held_before, to_create
 
 
 def demands_of(case: Case, quotas: Mapping[str, Json]) -> list[Demand]:

@@ -8,7 +8,7 @@ from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import POD_OBJECTS, is_in_scope, quota_amounts, usage_of
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
-from ganger.queries.why.case.case import Case
+from ganger.why.case.case import Case
 
 
 class QuotaUse(NamedTuple):

@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.live.creation.missing_pods import MissingPods
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.read_kinds.policies import (
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.read_kinds.policies import (
     RUNTIME_CLASS,
 )
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
     knows_templates,

@@ -12,12 +12,12 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import of_its
-from ganger.live.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.jobs.registry import READER_OF
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_edits import in_templates
-from ganger.queries.why.checks.check import Check
+from ganger.domain.workloads.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.why.case.case import Case
+from ganger.why.case.job_edits import in_templates
+from ganger.why.checks.check import Check
 
 _MOST_CLAUSES: Final = 4
 

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
     refused,

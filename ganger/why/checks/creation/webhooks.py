@@ -5,13 +5,13 @@ from typing import Any
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.live.creation.refusals import CreationRefusal
-from ganger.live.jobs.readers.job_set import FOLLOWERS, is_refusal_of_follower
-from ganger.live.read_kinds.policies import (
+from ganger.domain.workloads.creation.refusals import CreationRefusal
+from ganger.domain.workloads.jobs.readers.job_set import FOLLOWERS, is_refusal_of_follower
+from ganger.domain.workloads.read_kinds.policies import (
     WEBHOOK_CONFIGURATIONS,
 )
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.creation.template_check import (
+from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
     refused,

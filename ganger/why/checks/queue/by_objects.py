@@ -1,15 +1,15 @@
 """Whether the objects show that a Queue of Volcano or KAI blocks a job. If so, guesses are left out."""
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import Phrase
-from ganger.live.advising.same_cause import causes_in
-from ganger.queries.why.case.case import Case
+from ganger.why.case.case import Case
+from ganger.why.case.same_cause import causes_in
 
 
 def is_blocked_by_gang_queue(case: Case) -> bool:
     if not case.state.read_objects:
         return False
-    from ganger.queries.why.checks.queue import kai, volcano
+    from ganger.why.checks.queue import kai, volcano
 
     return volcano.CHECK.blocks(case) or kai.CHECK.blocks(case)
 
@@ -19,7 +19,7 @@ def passes_gang_queue(case: Case) -> bool:
     before = case.original
     if before is None or not case.state.read_objects:
         return False
-    from ganger.queries.why.checks.queue import kai, volcano
+    from ganger.why.checks.queue import kai, volcano
 
     check = next((each for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
     if check is None or check.gang_of(case) is None or check.run(case):
@@ -34,6 +34,6 @@ def borrowed_by_other_queues(case: Case) -> tuple[Phrase, ...]:
     """Clauses on the Queues of Volcano that have more than their share of what the job waits for."""
     if not case.state.read_objects:
         return ()
-    from ganger.queries.why.checks.queue import volcano
+    from ganger.why.checks.queue import volcano
 
     return tuple(volcano.CHECK.borrowed(case))

@@ -11,7 +11,7 @@ from typing import ClassVar, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
@@ -21,13 +21,13 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import OVERCOMMIT, SHARE
-from ganger.live.advising.same_cause import causes_in
-from ganger.live.queues.gang_queues import GangQueueReader
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.examined import MOST_EXAMINED, examined
-from ganger.queries.why.checks.awaited.standstill import examines_others
-from ganger.queries.why.checks.check import Check
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.queues.gang_queues import GangQueueReader
+from ganger.why.case.case import Case
+from ganger.why.case.same_cause import causes_in
+from ganger.why.checks.awaited.examined import MOST_EXAMINED, examined
+from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.checks.check import Check
 
 OVER_LIMIT: Final = "queue.overLimit"
 UNUSABLE: Final = "queue.unusable"
@@ -197,7 +197,7 @@ def raise_for_all(raises: Sequence[Remedy]) -> Remedy:
 
 
 def raise_of(kind: ReadKind, queue: str, path: tuple[str, ...], before: object, after: object) -> Remedy:
-    from ganger.queries.why.checks.queue.kueue.changes import setting
+    from ganger.why.checks.queue.kueue.changes import setting
 
     phrase = (f"raise {'.'.join(path)} of ", queue_ref(queue), f" from {before} to {after}")
     return replace(

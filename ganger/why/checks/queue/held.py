@@ -4,18 +4,18 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
-from ganger.live.advising.same_cause import causes_in
-from ganger.live.foreign.adapter import Adapter
-from ganger.live.foreign.missing_quota import missing_quota, quota_clauses, quota_remedies
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.stored import stored_workload
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.by_objects import (
+from ganger.domain.workloads.foreign.adapter import Adapter
+from ganger.domain.workloads.foreign.missing_quota import missing_quota, quota_clauses, quota_remedies
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.stored import stored_workload
+from ganger.why.case.same_cause import causes_in
+from ganger.why.case.scheduling_unit import SchedulingUnit
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.by_objects import (
     borrowed_by_other_queues,
     is_blocked_by_gang_queue,
     passes_gang_queue,

@@ -6,11 +6,11 @@ from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
-from ganger.live.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
-from ganger.queries.why.checks.queue.kai_reclaim import NO_RECLAIM, Reclaim
+from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
+from ganger.why.checks.queue.kai_reclaim import NO_RECLAIM, Reclaim
 
 
 class KaiQueueCheck(GangQueueCheck):

@@ -18,14 +18,14 @@ from ganger.domain.quota.kai import QUOTA, kai_overruns
 from ganger.domain.quota.kai_reclaim import Victim, candidates, over_share, reclaimable, sides, use_of
 from ganger.domain.quota.kai_shares import Shares, fair_shares
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.observing.kept_objects import KAI_MINIMUM
-from ganger.live.queues.kai import NO_PAST_USE, in_spec
-from ganger.live.queues.kai_shares import shares_in
-from ganger.live.read_kinds.gang_queues import KAI_QUEUE
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import fewer_pods
-from ganger.queries.why.checks.queue.gang_queues import amount_text, queue_ref, raise_for_all, raise_of
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
+from ganger.domain.workloads.queues.kai import NO_PAST_USE, in_spec
+from ganger.domain.workloads.queues.kai_shares import shares_in
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
+from ganger.why.case.case import Case
+from ganger.why.case.job_size import fewer_pods
+from ganger.why.checks.queue.gang_queues import amount_text, queue_ref, raise_for_all, raise_of
+from ganger.why.checks.scheduling.free_room import FreeRoom
 
 NO_RECLAIM: Final = "queue.noReclaim"
 

@@ -28,11 +28,11 @@ from ganger.domain.quota.volcano import (
     uses_capacity,
     volcano_overruns,
 )
-from ganger.live.queues.volcano import VOLCANO_QUEUES
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.awaited.standstill import examines_others
-from ganger.queries.why.checks.queue.gang_queues import (
+from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
     queue_ref,
@@ -127,7 +127,7 @@ def _beyond_cluster(case: Case, tree: GangQueues, gang: QueuedGang) -> Overrun |
 
 
 def _lacks_nodes(case: Case) -> bool:
-    from ganger.queries.why.case.planned_pods import planned
+    from ganger.why.case.planned_pods import planned
 
     plan = planned(case)
     if plan.entity is None or plan.entity.gate is not None:
@@ -141,7 +141,7 @@ def _as_submitted_again(case: Case, gang: QueuedGang) -> QueuedGang:
     job, before = case.job, (case.original or case).job
     if job.bound or (job.missing, job.needed) == (before.missing, before.needed):
         return gang
-    from ganger.queries.why.case.planned_pods import planned
+    from ganger.why.case.planned_pods import planned
 
     if not (shapes := [pod.spec.shape for pod in planned(case).pods]):
         return gang

@@ -8,15 +8,15 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.operators import Operator
-from ganger.live.read_kinds.events import events_about
-from ganger.live.reporters import cluster_autoscaler, karpenter
-from ganger.live.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.node_health import is_ready
-from ganger.queries.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.queries.why.checks.program_logs import Program, reading_program_log
+from ganger.domain.workloads.jobs.operators import Operator
+from ganger.domain.workloads.read_kinds.events import events_about
+from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
+from ganger.domain.workloads.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.node_health import is_ready
+from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.program_logs import Program, reading_program_log
 
 _PATIENCE_US: Final = 900 * SECOND
 """After this time, both autoscalers give up a node that has not registered."""

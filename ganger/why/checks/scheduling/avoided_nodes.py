@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
-from ganger.domain.explaining.avoided_nodes import what_refused, why_avoided
+from ganger.domain.describing.avoided_nodes import what_refused, why_avoided
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -17,21 +17,21 @@ from ganger.domain.state.gpu.closures import DEVICE_ERROR
 from ganger.domain.state.gpu.refusals import denied_nodes, job_of, may_be_denied_anywhere
 from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.scheduling.empty_nodes import fits_alone
-from ganger.queries.why.checks.scheduling.kept_off import (
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import SchedulingUnit
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.scheduling.empty_nodes import fits_alone
+from ganger.why.checks.scheduling.kept_off import (
     avoided_by,
     fits_in,
     refused_entity,
     usage_without_reservations,
 )
-from ganger.queries.why.checks.scheduling.placement_words import its_pods
-from ganger.queries.why.checks.scheduling.withheld_preemption import is_paused
-from ganger.queries.why.trial.trial import Trial
+from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.scheduling.withheld_preemption import is_paused
+from ganger.why.trial.trial import Trial
 
 _AVOIDED: Final = "scheduling.nodeAvoided"
 _REFUSES: Final = "scheduling.nodeRefuses"

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.state.state import State
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.scheduling.placement_words import its_pods
-from ganger.queries.why.checks.scheduling.withheld_preemption import is_preemption_withheld
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.scheduling.withheld_preemption import is_preemption_withheld
 
 
 class ClassResources(Check):
@@ -21,7 +21,7 @@ class ClassResources(Check):
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
     def run(self, case: Case) -> Iterator[Finding]:
-        from ganger.live.foreign.gang_members import is_ours  # slow to import
+        from ganger.domain.observing.gangs.gang_members import is_ours  # slow to import
 
         state, asking = case.state, dict[str, set[str]]()
         for pod in case.job.pending:

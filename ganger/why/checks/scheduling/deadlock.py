@@ -18,17 +18,17 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.jobs.reader import Progress, is_active
-from ganger.live.jobs.view import JobView
-from ganger.queries.lookup.jobs import job_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_edits import deleting
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice, pods_needed
-from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.placement_words import pending_of_one_role
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.jobs.reader import Progress, is_active
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.history.lookup.jobs import job_of
+from ganger.why.case.case import Case
+from ganger.why.case.job_edits import deleting
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice, pods_needed
+from ganger.why.checks.scheduling.autoscaler import scale_up_answers
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.scheduling.placement_words import pending_of_one_role
 
 _SERVICES: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
 """The Pods of these kinds do not wait for each other."""

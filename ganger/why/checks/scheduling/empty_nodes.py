@@ -6,7 +6,6 @@ selectors only. So too few places prove that the job cannot fit, while an attemp
 
 from collections.abc import Iterable, Sequence
 
-from ganger.domain.explaining.topology_domains import kind_of_domain
 from ganger.domain.findings.harm import SMALLER
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
@@ -15,10 +14,11 @@ from ganger.domain.state.gpu.minimum import needed_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.view import JobPart, JobView
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.pod_faults import pods_needed
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.domain.workloads.jobs.view import JobPart, JobView
+from ganger.why.case.case import Case
+from ganger.why.checks.pod_faults import pods_needed
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.explaining.topology_domains import kind_of_domain
 
 
 def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:

@@ -5,12 +5,12 @@ Its affinity names a hash that its user has never seen.
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.reader import OwnDomains
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.reader import OwnDomains
+from ganger.why.case.case import Case
 
 
 def with_domains(case: Case, pod: Pod, finding: Finding) -> Finding:

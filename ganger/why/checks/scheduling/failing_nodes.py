@@ -2,14 +2,14 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.node_health import fault_of
-from ganger.queries.why.checks.pod_faults import advice
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.node_health import fault_of
+from ganger.why.checks.pod_faults import advice
 
 
 class FailingNodes(Check):

@@ -2,25 +2,25 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.figures import FITS_NOW, CauseKind
+from ganger.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
+from ganger.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
+from ganger.advising.unread_kinds import about_unread, unread_kinds
+from ganger.advising.unread_objects import unread_nodes
+from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.domain.kube.wording import named
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_refused
 from ganger.domain.state.objects import Pod
-from ganger.live.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
-from ganger.live.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
-from ganger.live.advising.unread_kinds import about_unread, unread_kinds
-from ganger.live.advising.unread_objects import unread_nodes
-from ganger.live.reporters.binder import bind_failure
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.dry_run import Doubt
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.queries.why.checks.binding.kai_binder import is_with_binder
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.program_logs import program_of, reading_program_log
-from ganger.queries.why.checks.progress import stalled_us, unless_settled
-from ganger.queries.why.checks.queue.by_objects import is_blocked_by_gang_queue
-from ganger.queries.why.checks.scheduling.placement_words import its_pods
+from ganger.domain.workloads.reporters.binder import bind_failure
+from ganger.why.case.case import Case
+from ganger.why.case.dry_run import Doubt
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.checks.binding.kai_binder import is_with_binder
+from ganger.why.checks.check import Check
+from ganger.why.checks.program_logs import program_of, reading_program_log
+from ganger.why.checks.progress import stalled_us, unless_settled
+from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
+from ganger.why.checks.scheduling.placement_words import its_pods
 
 
 class FitsOrNotJudged(Check):

@@ -10,12 +10,12 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
-from ganger.live.queues.kai import GPUS
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice, of_its_pods
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods
+from ganger.domain.workloads.queues.kai import GPUS
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice, of_its_pods
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 _ANNOTATION: Final = "gpu-memory"
 _LABEL: Final = "nvidia.com/gpu.memory"
@@ -29,7 +29,7 @@ class GpuMemory(Check):
     def applies(self, case: Case) -> bool:
         if case.state.observed is None:
             return False
-        from ganger.live.foreign.kai import Kai  # a simulated cluster does without
+        from ganger.domain.workloads.foreign.kai import Kai  # a simulated cluster does without
 
         return any(pod.spec.scheduler in Kai.schedulers for pod in case.job.pending)
 

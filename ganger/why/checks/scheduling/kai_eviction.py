@@ -10,12 +10,12 @@ from typing import Final
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.live.read_kinds.events import kept_events
-from ganger.live.reporters.kai import EVICT
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kai_gangs import kai_gangs, last_start
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.started import enough_are_bound
+from ganger.domain.workloads.read_kinds.events import kept_events
+from ganger.domain.workloads.reporters.kai import EVICT
+from ganger.why.case.case import Case
+from ganger.why.case.kai_gangs import kai_gangs, last_start
+from ganger.why.checks.check import Check
+from ganger.why.checks.started import enough_are_bound
 
 _ACTIONS: Final = {
     "reclaim": "it was a reclaim, since its Queue used more than its quota or its fair share",

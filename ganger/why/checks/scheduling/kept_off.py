@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from ganger.domain.explaining.avoided_nodes import avoided_nodes, leave_out_avoided
+from ganger.domain.describing.avoided_nodes import avoided_nodes, leave_out_avoided
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import duration
@@ -25,11 +25,11 @@ from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.live.jobs.owners import owner_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.scheduling.placement_words import its_pods
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.placement_words import its_pods
 
 UNLOGGED = "the release of ganger that refused it did not log its reservations"
 

@@ -15,13 +15,13 @@ from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.node_health import failing_provider, reading_log, running_plugin
-from ganger.queries.why.checks.pod_faults import advice, of_its_pods
-from ganger.queries.why.checks.scheduling.autoscaler import scale_up_answers
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.unplaced_pods import unplaced_pods, with_other_spec
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.node_health import failing_provider, reading_log, running_plugin
+from ganger.why.checks.pod_faults import advice, of_its_pods
+from ganger.why.checks.scheduling.autoscaler import scale_up_answers
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods, with_other_spec
 
 _SIMILAR: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""

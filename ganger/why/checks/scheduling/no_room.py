@@ -4,30 +4,30 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind, VerdictKind
+from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.holds import fits_when_others_end
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.queue import LastOutcome
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.queries.why.checks.awaited.node_users import with_node_users
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.scheduling.avoided_nodes import waits_for_avoided_nodes
-from ganger.queries.why.checks.scheduling.empty_nodes import (
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.checks.awaited.node_users import with_node_users
+from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.avoided_nodes import waits_for_avoided_nodes
+from ganger.why.checks.scheduling.empty_nodes import (
     never_fits,
     never_fits_whole,
     too_large_for_domains,
 )
-from ganger.queries.why.checks.scheduling.exclusive_domains import with_domains
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.kept_off import is_kept_off
-from ganger.queries.why.checks.scheduling.other_policy import if_policy_gpu
-from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
-from ganger.queries.why.checks.scheduling.withheld_preemption import is_preemption_withheld
+from ganger.why.checks.scheduling.exclusive_domains import with_domains
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.scheduling.kept_off import is_kept_off
+from ganger.why.checks.scheduling.other_policy import if_policy_gpu
+from ganger.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
+from ganger.why.checks.scheduling.withheld_preemption import is_preemption_withheld
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
 
@@ -96,7 +96,7 @@ def _for_part_of_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
     """The search finds nothing for a part of a GPU, since it sees no request."""
     if unit.is_logged or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
         return
-    from ganger.queries.why.trial.own_rules import NO_SHARED_GPU
+    from ganger.why.trial.own_rules import NO_SHARED_GPU
 
     if NO_SHARED_GPU in opinion.rule:
         yield Remedy(
@@ -109,7 +109,7 @@ def _to_flavors(case: Case) -> str:
     """The flavors from which Kueue has put a selector into its Pods."""
     if (queued := queued_workload(case)) is None:
         return ""
-    from ganger.queries.why.case.kueue.placing import narrowing_flavors
+    from ganger.why.case.kueue.placing import narrowing_flavors
 
     return " and".join(
         f" to flavor {name}, which sets the selector {', '.join(map('='.join, labels.items()))}"

@@ -4,21 +4,21 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.next_try import missing_below, next_step_of
+from ganger.domain.describing.figures import CauseKind
+from ganger.domain.describing.next_try import missing_below, next_step_of
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
-from ganger.live.advising.same_cause import causes_in
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_size import lower_where_set, minimum_source
-from ganger.queries.why.case.kueue.stored import is_admitted, needs_no_room
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.scheduling.placement_words import creating_absent, its_pods
+from ganger.why.case.case import Case
+from ganger.why.case.job_size import lower_where_set, minimum_source
+from ganger.why.case.kueue.stored import is_admitted, needs_no_room
+from ganger.why.case.same_cause import causes_in
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.scheduling.placement_words import creating_absent, its_pods
 
 
 class NotTried(Check):

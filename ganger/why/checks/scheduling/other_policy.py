@@ -6,13 +6,13 @@ It is about the past, so no copy of the cluster can test it.
 from bisect import bisect_left, insort
 from collections.abc import Iterator
 
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.waiting.contention import Contention, contention_of, started
+from ganger.domain.describing.contention import Contention, contention_of, started
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.state.objects import POD_GROUP
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit
+from ganger.why.case.scheduling_unit import SchedulingUnit
 
 
 def if_policy_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:

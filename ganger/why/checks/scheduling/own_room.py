@@ -18,13 +18,13 @@ from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.equal_jobs import first_equal
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import going_parts
-from ganger.queries.why.checks.scheduling.empty_nodes import never_fits
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.kept_off import (
+from ganger.why.case.case import Case
+from ganger.why.case.equal_jobs import first_equal
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import going_parts
+from ganger.why.checks.scheduling.empty_nodes import never_fits
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.scheduling.kept_off import (
     UNLOGGED,
     expected,
     has_unlogged_holds,

@@ -4,15 +4,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis, RootCause
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import named, number_of, of_its
-from ganger.live.jobs.reader import role_index
-from ganger.live.jobs.view import JobView
-from ganger.queries.why.case.case import Case
+from ganger.domain.workloads.jobs.reader import role_index
+from ganger.domain.workloads.jobs.view import JobView
+from ganger.why.case.case import Case
+from ganger.why.explaining.analysis import Analysis, RootCause
 
 _WHY_NONE_IS_FREE: Final = (
     "scheduling.deadlock",

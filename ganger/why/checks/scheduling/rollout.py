@@ -18,15 +18,15 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.owners import TEMPLATE_HASH
-from ganger.live.jobs.reader import JobPart, RollingUpdate
-from ganger.live.jobs.readers.apps import revision_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_gpus import loss_of
-from ganger.queries.why.case.scheduling_unit import Standing
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import metadata_of
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
+from ganger.domain.workloads.jobs.owners import TEMPLATE_HASH
+from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdate
+from ganger.domain.workloads.jobs.readers.apps import revision_of
+from ganger.why.case.case import Case
+from ganger.why.case.job_gpus import loss_of
+from ganger.why.case.scheduling_unit import Standing
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import metadata_of
+from ganger.why.checks.scheduling.free_room import FreeRoom
 
 
 class _Stalled(NamedTuple):
@@ -120,7 +120,7 @@ def _what_old_pods_use(stalled: _Stalled) -> str:
             return ""
         after = one.after([DeleteObject("Pod", pod.key) for pod in stalled.old])
         return "resources" if after and after.unit and after.unit.standing is Standing.FITS else ""
-    from ganger.queries.why.checks.creation import quota_exceeded
+    from ganger.why.checks.creation import quota_exceeded
 
     if not stalled.sets or not any(quota_exceeded.CHECK.run(case)):
         return ""

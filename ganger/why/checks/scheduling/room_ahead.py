@@ -5,29 +5,29 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.explain import explain
-from ganger.domain.explaining.figures import FITS_NOW
-from ganger.domain.explaining.next_try import missing_below
+from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide
+from ganger.advising.unread_kinds import about_unread, unread_kinds
+from ganger.advising.unread_objects import unread_nodes
+from ganger.domain.describing.figures import FITS_NOW
+from ganger.domain.describing.next_try import missing_below
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import POD_GROUP
-from ganger.live.advising.missing_rights import lacks_other_namespaces
-from ganger.live.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide
-from ganger.live.advising.unread_kinds import about_unread, unread_kinds
-from ganger.live.advising.unread_objects import unread_nodes
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.queries.why.checks.awaited.node_users import with_node_users
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.scheduling.empty_nodes import ends_one_by_one, never_fits
-from ganger.queries.why.checks.scheduling.placement_words import about_cause, cause_clauses
-from ganger.queries.why.trial.dry_run_scheduler import Opinion
-from ganger.queries.why.trial.unknown_room import shortage_in_all, why_unknown
+from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.checks.awaited.node_users import with_node_users
+from ganger.why.checks.check import Check
+from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one, never_fits
+from ganger.why.checks.scheduling.placement_words import about_cause, cause_clauses
+from ganger.why.explaining.explain import explain
+from ganger.why.trial.dry_run_scheduler import Opinion
+from ganger.why.trial.unknown_room import shortage_in_all, why_unknown
 
 if TYPE_CHECKING:
-    from ganger.live.foreign.adapter import Adapter
+    from ganger.domain.workloads.foreign.adapter import Adapter
 
 _WHY_NO_PODS: Final = ("creation.invalidTemplate", "creation.limitRange")
 _LED: Final = "its leader and the Pods that follow it"
@@ -74,7 +74,7 @@ class RoomAhead(Check):
 
 def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
     """The room for all Pods that the job wants. `status` is that of a finding that there is none."""
-    from ganger.queries.why.case.planned_pods import planned
+    from ganger.why.case.planned_pods import planned
 
     plan = planned(case)
     if plan.reason:
@@ -119,14 +119,14 @@ def _if_never(found: Finding, never: bool) -> Finding:
 def _kueue_changes_room(case: Case) -> bool:
     if (queued := queued_workload(case)) is None:
         return False
-    from ganger.queries.why.case.kueue.placing import changes_room
+    from ganger.why.case.kueue.placing import changes_room
 
     return changes_room(queued)
 
 
 def _flavors(case: Case) -> Iterator[Phrase]:
     if (queued := queued_workload(case)) is not None:
-        from ganger.queries.why.case.kueue.placing import narrowing_flavors
+        from ganger.why.case.kueue.placing import narrowing_flavors
 
         if names := narrowing_flavors(queued):
             yield (f"only the nodes of its flavor count: {', '.join(names)}",)

@@ -15,17 +15,17 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.observing.verdicts import GATED
-from ganger.live.read_kinds.events import KUBE_EVENT
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.binding.kai_binder import is_with_binder
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.node_health import is_running, reading_log
-from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.program_logs import checking_program, scheduler_called
-from ganger.queries.why.checks.queue.by_objects import is_blocked_by_gang_queue
-from ganger.queries.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.why.case.case import Case
+from ganger.why.checks.binding.kai_binder import is_with_binder
+from ganger.why.checks.check import Check
+from ganger.why.checks.node_health import is_running, reading_log
+from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.program_logs import checking_program, scheduler_called
+from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
+from ganger.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
 
 _PATIENCE_US: Final = 300 * SECOND
 """A scheduler that works has said something of some Pod by then."""

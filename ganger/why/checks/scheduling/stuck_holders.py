@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.figures import CauseKind
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Listed, Phrase, Ref
@@ -14,14 +14,14 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice, pods_needed, unbound_pods
-from ganger.queries.why.checks.scheduling.empty_nodes import fits_alone
-from ganger.queries.why.checks.scheduling.free_room import FreeRoom
-from ganger.queries.why.checks.scheduling.kept_off import avoided_by
-from ganger.queries.why.trial.overdue_pods import is_overdue
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice, pods_needed, unbound_pods
+from ganger.why.checks.scheduling.empty_nodes import fits_alone
+from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.scheduling.kept_off import avoided_by
+from ganger.why.trial.overdue_pods import is_overdue
 
 _OF_NODES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
 _IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its machine is certainly shut down"

@@ -5,11 +5,11 @@ from collections.abc import Iterator
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import number_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import LONGEST_REPLACEMENT_US, pods_needed
-from ganger.queries.why.checks.scheduling.stuck_holders import steps_for_stuck, why_stuck
-from ganger.queries.why.trial.overdue_pods import is_given_up, is_overdue
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import LONGEST_REPLACEMENT_US, pods_needed
+from ganger.why.checks.scheduling.stuck_holders import steps_for_stuck, why_stuck
+from ganger.why.trial.overdue_pods import is_given_up, is_overdue
 
 
 class StuckMembers(Check):

@@ -7,8 +7,8 @@ from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Effect, Remedy
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import Pod
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.job_edits import in_templates
+from ganger.why.case.case import Case
+from ganger.why.case.job_edits import in_templates
 
 
 class UnplacedPods(NamedTuple):
@@ -31,7 +31,7 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
     if ready := [pod for pod in waiting if not pod.spec.gates]:
         yield UnplacedPods(ready, is_ahead=False)
     if case.shared is None and (len(ready) < len(waiting) or job.missing or (job.groups and not job.pods)):
-        from ganger.queries.why.case.planned_pods import planned
+        from ganger.why.case.planned_pods import planned
 
         known = {pod.key for pod in ready}
         if later := [pod for pod in planned(case).pods if pod.key not in known]:

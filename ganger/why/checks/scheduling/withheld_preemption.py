@@ -3,13 +3,13 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.explaining.setbacks import end_of_pause, refusal_of_binding
+from ganger.domain.describing.setbacks import end_of_pause, refusal_of_binding
 from ganger.domain.findings.finding import Effect, Finding
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import advice
-from ganger.queries.why.checks.scheduling.placement_words import cause_clauses
+from ganger.why.case.case import Case
+from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.scheduling.placement_words import cause_clauses
 
 PAUSED: Final = "scheduling.preemptionPaused"
 WOULD_NOT_BIND: Final = "scheduling.wouldNotBind"

@@ -2,10 +2,10 @@
 
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.pod_faults import PodFault, advice
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
+from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 
 class MissingConfiguration(StartupCheck):

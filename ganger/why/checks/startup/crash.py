@@ -4,11 +4,11 @@ from typing import Final
 
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.pod_faults import PodFault, advice
-from ganger.queries.why.checks.started import is_sidecar_of
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
+from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.started import is_sidecar_of
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 _RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
 

@@ -11,11 +11,11 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import Pod
-from ganger.live.jobs.reader import JobFacts, is_active
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.awaited.standstill import leftovers_of
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.started import enough_run, runs
+from ganger.domain.workloads.jobs.reader import JobFacts, is_active
+from ganger.why.case.case import Case
+from ganger.why.checks.awaited.standstill import leftovers_of
+from ganger.why.checks.check import Check
+from ganger.why.checks.started import enough_run, runs
 
 _LEADERS: Final = ("chief", "driver", "head", "launcher", "leader", "master", "mpimaster")
 

@@ -2,10 +2,10 @@
 
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.pod_faults import PodFault, advice
-from ganger.queries.why.checks.started import is_sidecar_of
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.why.case.case import Case
+from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.started import is_sidecar_of
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 
 class InitContainerRuns(StartupCheck):

@@ -1,11 +1,11 @@
 """A Pod is bound to a node on which no kubelet starts it, or whose kubelet no longer reports on it."""
 
 from ganger.domain.findings.commands import kubectl, kubectl_delete
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.node_health import fault_of, is_ready
-from ganger.queries.why.checks.pod_faults import PodFault, advice
-from ganger.queries.why.checks.started import runs_on_lost_node
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod
+from ganger.why.case.case import Case
+from ganger.why.checks.node_health import fault_of, is_ready
+from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.started import runs_on_lost_node
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
 
 class LostNode(StartupCheck):

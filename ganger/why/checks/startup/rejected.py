@@ -3,10 +3,10 @@
 from typing import Final
 
 from ganger.domain.findings.commands import kubectl
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.pod_faults import PodFault, advice
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
+from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
 _DEVICES: Final = (
     "it could not give the Pod its devices",

@@ -7,12 +7,12 @@ from typing import Any, NamedTuple
 from ganger.domain.findings.finding import Effect, Finding, Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.live.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.pod_faults import PodFault, findings_for, pods_needed
-from ganger.queries.why.checks.started import enough_run, runs
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
+from ganger.why.case.case import Case
+from ganger.why.checks.check import Check
+from ganger.why.checks.pod_faults import PodFault, findings_for, pods_needed
+from ganger.why.checks.started import enough_run, runs
 
 
 class StuckPod(NamedTuple):

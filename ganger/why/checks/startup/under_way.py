@@ -4,12 +4,12 @@ from typing import Final
 
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Quoted
-from ganger.live.advising.missing_rights import is_list
-from ganger.live.reporters import kubelet
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.checks.pod_faults import PodFault, advice
-from ganger.queries.why.checks.started import enough_are_bound
-from ganger.queries.why.checks.startup import (
+from ganger.domain.workloads.read_scope import is_list
+from ganger.domain.workloads.reporters import kubelet
+from ganger.why.case.case import Case
+from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.started import enough_are_bound
+from ganger.why.checks.startup import (
     configuration,
     crash,
     image,
@@ -18,7 +18,7 @@ from ganger.queries.why.checks.startup import (
     mount,
     runtime,
 )
-from ganger.queries.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 _AWAITED: Final = {
     "startup.noWord": "the kubelet",

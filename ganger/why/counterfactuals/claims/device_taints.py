@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.taint_meanings import reports_fault
 from ganger.domain.kube.wording import named
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 
 def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:

@@ -5,10 +5,6 @@ from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
-from ganger.domain.counterfactuals.changes import unchanged
-from ganger.domain.counterfactuals.cordons import add_toleration
-from ganger.domain.counterfactuals.search_context import SearchContext
-from ganger.domain.counterfactuals.trials import Prover
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
 from ganger.domain.findings.edits import Edit, Manifest, RecreateObjects, Rewrite
@@ -17,6 +13,10 @@ from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
 from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, pods_named, so_many
+from ganger.why.counterfactuals.changes import unchanged
+from ganger.why.counterfactuals.cordons import add_toleration
+from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.trials import Prover
 
 _MOST_SPECS = 4
 _MOST_RULES = 8

@@ -4,9 +4,9 @@ from collections.abc import Hashable, Iterator
 from functools import partial
 from hashlib import sha256
 
-from ganger.domain.counterfactuals.search_context import SearchContext
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.state.state import State
+from ganger.why.counterfactuals.search_context import SearchContext
 
 
 class NodeDrivers:

@@ -6,10 +6,8 @@ Decisions are deterministic, so under the same rules the result is the same as t
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.detail.turns import TriedPod, turns_placed, turns_refused
-from ganger.domain.explaining.figures import TreeNode, VerdictKind
-from ganger.domain.explaining.recorded_attempt import RecordedAttempt
+from ganger.domain.describing.figures import TreeNode, VerdictKind
+from ganger.domain.describing.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
@@ -24,6 +22,8 @@ from ganger.domain.scheduling.policies import branch_for, policy_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.recorded_attempt import RecordedAttempt
 
 _REFUSED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION, VerdictKind.PARTLY_SCHEDULED)
 

@@ -8,22 +8,22 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.analysis import Analysis
-from ganger.domain.explaining.causes import cause_of_refusal
-from ganger.domain.explaining.detail.attempt_again import (
+from ganger.domain.describing.figures import NodeOverview, Preemption, VerdictKind
+from ganger.domain.describing.turns import TriedPod
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.log.scheduler_version import has_earlier_rules
+from ganger.domain.scheduling.policies import policy_of
+from ganger.why.explaining.analysis import Analysis
+from ganger.why.explaining.causes import cause_of_refusal
+from ganger.why.explaining.detail.attempt_again import (
     RepeatedAttempt,
     lean_could_help,
     nothing_more_fits,
 )
-from ganger.domain.explaining.detail.node_verdicts import look
-from ganger.domain.explaining.detail.preemption_candidates import in_detail
-from ganger.domain.explaining.detail.turns import TriedPod
-from ganger.domain.explaining.figures import NodeOverview, Preemption, VerdictKind
-from ganger.domain.explaining.findings_by_group import found_in
-from ganger.domain.explaining.recorded_attempt import preemption_part, refused_shapes
-from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.scheduler_version import has_earlier_rules
-from ganger.domain.scheduling.policies import policy_of
+from ganger.why.explaining.detail.node_verdicts import look
+from ganger.why.explaining.detail.preemption_candidates import in_detail
+from ganger.why.explaining.findings_by_group import found_in
+from ganger.why.explaining.recorded_attempt import preemption_part, refused_shapes
 
 
 def decided_again(analysis: Analysis, again: RepeatedAttempt, level: int) -> Analysis:

@@ -4,8 +4,7 @@ from collections.abc import Callable, Sequence
 
 import numpy as np
 
-from ganger.domain.explaining.detail.turns import TriedPod
-from ganger.domain.explaining.figures import (
+from ganger.domain.describing.figures import (
     AlikeNodes,
     FreeRange,
     NodeOverview,
@@ -13,6 +12,7 @@ from ganger.domain.explaining.figures import (
     Ruling,
     ScoredNode,
 )
+from ganger.domain.describing.turns import TriedPod
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import quantity_of

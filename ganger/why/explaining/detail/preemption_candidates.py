@@ -2,9 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.explaining.detail.attempt_again import RepeatedAttempt
-from ganger.domain.explaining.figures import EvictedUnit, Preemption, PreemptionCandidate
-from ganger.domain.explaining.recorded_attempt import names
+from ganger.domain.describing.figures import EvictedUnit, Preemption, PreemptionCandidate
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.policies import policy_of
@@ -13,6 +11,8 @@ from ganger.domain.scheduling.preemption import units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
 from ganger.domain.scheduling.victims import allowances, subject_of, violating
 from ganger.domain.state.objects import Pod
+from ganger.why.explaining.detail.attempt_again import RepeatedAttempt
+from ganger.why.explaining.recorded_attempt import names
 
 
 def in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:

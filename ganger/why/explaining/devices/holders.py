@@ -5,13 +5,13 @@ from collections.abc import Iterable, Iterator
 from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.unallocatable import UnservedRequest
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.findings.phrase import Listed
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
 
 
 def devices_in_use(

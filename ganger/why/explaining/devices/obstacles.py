@@ -7,18 +7,9 @@ asked again. By then, the members before that Pod have their devices.
 from collections.abc import Iterator
 from itertools import compress, islice
 
+from ganger.domain.describing.turns import TriedPod, refused_turn
 from ganger.domain.devices.obstacles import NotSelected
 from ganger.domain.devices.unallocatable import Unallocatable
-from ganger.domain.explaining.detail.turns import TriedPod, refused_turn
-from ganger.domain.explaining.devices.holders import devices_in_use
-from ganger.domain.explaining.devices.sentences import (
-    matching,
-    needs_and_has,
-    selector_result,
-    unsuitable_devices,
-)
-from ganger.domain.explaining.devices.unusable_claims import about_claim, unusable_device_claims
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.wording import named, number_of
@@ -30,6 +21,15 @@ from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
+from ganger.why.explaining.devices.holders import devices_in_use
+from ganger.why.explaining.devices.sentences import (
+    matching,
+    needs_and_has,
+    selector_result,
+    unsuitable_devices,
+)
+from ganger.why.explaining.devices.unusable_claims import about_claim, unusable_device_claims
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
 
 _COMPARED = 128
 """No more nodes with matching devices are compared to find the one which lacks least."""

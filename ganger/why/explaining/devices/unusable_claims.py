@@ -2,15 +2,15 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.analysis import RootCause
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import phrase
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
+from ganger.why.explaining.analysis import RootCause
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
 
 
 def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:

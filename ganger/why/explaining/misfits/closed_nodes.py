@@ -3,9 +3,7 @@
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.misfits.nearly_suitable import NearNode, clauses, suitability_for
-from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taints import Toleration
@@ -14,6 +12,8 @@ from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.taint_toleration import taints_in_the_way
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
+from ganger.why.explaining.misfits.nearly_suitable import NearNode, clauses, suitability_for
+from ganger.why.explaining.topology_domains import kind_of_domain
 
 
 class ClosedDomain(NamedTuple):

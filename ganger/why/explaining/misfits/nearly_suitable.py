@@ -11,9 +11,9 @@ from typing import NamedTuple
 
 import numpy as np
 
+from ganger.domain.describing.avoided_nodes import avoided_nodes, leave_out_avoided
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.avoided_nodes import avoided_nodes, leave_out_avoided
-from ganger.domain.explaining.figures import CauseKind
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed

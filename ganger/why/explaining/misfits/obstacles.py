@@ -5,14 +5,14 @@ Each filter plugin has its own sentences.
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.devices.obstacles import device_obstacles
-from ganger.domain.explaining.volumes.obstacles import volume_obstacles
 from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.state import State
+from ganger.why.explaining.devices.obstacles import device_obstacles
+from ganger.why.explaining.volumes.obstacles import volume_obstacles
 
 
 def obstacles(state: State, found: ShapeFinding, now: int) -> tuple[Phrase, ...]:

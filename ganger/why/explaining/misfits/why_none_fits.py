@@ -7,18 +7,8 @@ several, or if none does, the order is that of `_LEADING`, after a cause that ru
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from ganger.domain.explaining.avoided_nodes import IS_AVOIDED
-from ganger.domain.explaining.devices.obstacles import device_obstacles
-from ganger.domain.explaining.figures import CauseKind
-from ganger.domain.explaining.misfits.nearly_suitable import (
-    NearNode,
-    Suitability,
-    clauses,
-    suitability,
-    waiting_pod,
-)
-from ganger.domain.explaining.misfits.obstacles import of_filter
-from ganger.domain.explaining.volumes.obstacles import volume_obstacles
+from ganger.domain.describing.avoided_nodes import IS_AVOIDED
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import Listed, Phrase, phrase
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
@@ -31,6 +21,16 @@ from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.gpu.avoided_nodes import skipped_by
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.why.explaining.devices.obstacles import device_obstacles
+from ganger.why.explaining.misfits.nearly_suitable import (
+    NearNode,
+    Suitability,
+    clauses,
+    suitability,
+    waiting_pod,
+)
+from ganger.why.explaining.misfits.obstacles import of_filter
+from ganger.why.explaining.volumes.obstacles import volume_obstacles
 
 _SAID = 2
 """How many reasons are given if no node is nearly suitable."""

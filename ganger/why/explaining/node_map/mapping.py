@@ -6,17 +6,17 @@ from typing import Final
 
 from msgspec import UNSET
 
-from ganger.domain.explaining.figures import Explained
-from ganger.domain.explaining.node_map.needed_pods import needed_pods, waiting_below
-from ganger.domain.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
-from ganger.domain.explaining.node_map.room import RoomOnNode, room_on_nodes
-from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.describing.figures import Explained
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Pod, PodStage
 from ganger.domain.state.state import State
+from ganger.why.explaining.node_map.needed_pods import needed_pods, waiting_below
+from ganger.why.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
+from ganger.why.explaining.node_map.room import RoomOnNode, room_on_nodes
+from ganger.why.explaining.topology_domains import kind_of_domain
 
 _KINDS_OF_DOMAINS: Final = ("rack", "zone")
 """Without a topology constraint, nodes are grouped by a label with one of these names, with any prefix."""

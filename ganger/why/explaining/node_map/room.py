@@ -8,10 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from ganger.domain.explaining.avoided_nodes import IS_AVOIDED, avoided_nodes
-from ganger.domain.explaining.node_map.needed_pods import NeededPods
-from ganger.domain.explaining.node_map.parts import NodeFit
-from ganger.domain.explaining.topology_domains import kind_of_domain
+from ganger.domain.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import scarce_first
@@ -27,6 +24,9 @@ from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.state import State
+from ganger.why.explaining.node_map.needed_pods import NeededPods
+from ganger.why.explaining.node_map.parts import NodeFit
+from ganger.why.explaining.topology_domains import kind_of_domain
 
 
 class RoomOnNode(NamedTuple):

@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ganger.domain.explaining.proofs.demand import Need, need_of
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Rows
@@ -23,6 +22,7 @@ from ganger.domain.scheduling.pod_rules import pod_rules_apply
 from ganger.domain.scheduling.policies import branch_for, policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.why.explaining.proofs.demand import Need, need_of
 
 _MOST_MEMBERS = 10
 _MOST_NODES = 256

@@ -2,14 +2,14 @@
 
 from typing import NamedTuple
 
+from ganger.domain.describing.figures import PodPlacement
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.figures import PodPlacement
-from ganger.domain.explaining.proofs.exhaustive_search import Searched, missed, search
-from ganger.domain.explaining.proofs.infeasibility import infeasible
 from ganger.domain.state.gpu.minimum import leaders_are_enough, needed_members
 from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.why.explaining.proofs.exhaustive_search import Searched, missed, search
+from ganger.why.explaining.proofs.infeasibility import infeasible
 
 INFEASIBLE = "infeasible"
 NOT_FOUND = "notFound"

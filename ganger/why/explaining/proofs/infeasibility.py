@@ -9,7 +9,6 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from ganger.domain.explaining.proofs.demand import Need, need_of
 from ganger.domain.kube.pod_affinity import near
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
@@ -24,6 +23,7 @@ from ganger.domain.scheduling.gpu.reservations import for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.why.explaining.proofs.demand import Need, need_of
 
 
 def infeasible(state: State, entity: Entity, now: int) -> str | None:

@@ -2,8 +2,6 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
 from ganger.domain.findings.phrase import Listed, Private, Ref
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
@@ -13,6 +11,8 @@ from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     over_limit,
 )
 from ganger.domain.nodes.plugins.claims.volume_restrictions import disk_conflicts
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.why.explaining.volumes.refused_pod import PodWithVolumes, about
 
 
 def claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:

@@ -2,11 +2,6 @@
 
 from collections.abc import Iterable
 
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
-from ganger.domain.explaining.volumes.in_use import claims_in_use, disks_in_use, limits_reached
-from ganger.domain.explaining.volumes.places import out_of_reach
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes
-from ganger.domain.explaining.volumes.unbound import unserved_claims, unusable_claims
 from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     NodeVolumeLimits,
@@ -16,6 +11,11 @@ from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE,
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.why.explaining.volumes.in_use import claims_in_use, disks_in_use, limits_reached
+from ganger.why.explaining.volumes.places import out_of_reach
+from ganger.why.explaining.volumes.refused_pod import PodWithVolumes
+from ganger.why.explaining.volumes.unbound import unserved_claims, unusable_claims
 
 
 def volume_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:

@@ -6,9 +6,6 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
-from ganger.domain.explaining.misfits.nearly_suitable import Suitability
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, subject_of
 from ganger.domain.findings.phrase import phrase
 from ganger.domain.kube.node_selectors import Term, term_text
 from ganger.domain.kube.readable_amounts import readable, scarce_first
@@ -20,6 +17,9 @@ from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts
 from ganger.domain.volumes.matching import available_volumes
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.topology import in_zones, zones_of
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.why.explaining.misfits.nearly_suitable import Suitability
+from ganger.why.explaining.volumes.refused_pod import PodWithVolumes, subject_of
 
 _PLACES = {"zone": "in zone", "region": "in region", "hostname": "on node"}
 """By the end of the key of a label, since drivers have keys of their own."""

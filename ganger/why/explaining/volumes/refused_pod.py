@@ -2,11 +2,11 @@
 
 from typing import NamedTuple
 
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
 
 
 class PodWithVolumes(NamedTuple):

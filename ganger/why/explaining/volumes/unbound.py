@@ -2,8 +2,6 @@
 
 from collections.abc import Iterator, Sequence
 
-from ganger.domain.explaining.misfits.claim_obstacle import ClaimObstacle
-from ganger.domain.explaining.volumes.refused_pod import PodWithVolumes, about
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import readable_pair
@@ -23,6 +21,8 @@ from ganger.domain.volumes.supply import (
     supply,
 )
 from ganger.domain.volumes.topology import reaches
+from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.why.explaining.volumes.refused_pod import PodWithVolumes, about
 
 
 def unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:

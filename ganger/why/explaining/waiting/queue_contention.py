@@ -4,8 +4,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.explaining.queue_listing import QueuedEntity, QueueListing
-from ganger.domain.explaining.waiting.contention import contention_of, holders, overtakers
+from ganger.domain.describing.contention import contention_of, holders, overtakers
+from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing
 from ganger.domain.state.state import State
 
 MOST_ENTITIES: Final = 100

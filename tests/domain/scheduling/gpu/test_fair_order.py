@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.explaining.next_try import line_of
-from ganger.domain.explaining.queue_listing import list_queue
+from ganger.domain.describing.next_try import line_of
+from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.reservation import Purpose

@@ -11,12 +11,12 @@ import pytest
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import ClusterObserved, Event, NotUnderstood, Payload
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.live.observing.kept_objects import COUNTED_ANNOTATIONS
-from ganger.live.observing.observer import Observation, Observer
-from ganger.live.reading.needed_kinds import is_read
-from ganger.queries.why.question import why
+from ganger.domain.workloads.kept.kept_objects import COUNTED_ANNOTATIONS
+from ganger.domain.workloads.needed_kinds import is_read
+from ganger.why.question import why
 from support.objects.build import START
 from support.running.observed import FOREIGN, Change, added, as_listed, observed, read_changes
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ganger.live.creation.added_tolerations import assumptions
-from ganger.live.creation.as_created import as_created
+from ganger.domain.workloads.creation.added_tolerations import assumptions
+from ganger.domain.workloads.creation.as_created import as_created
 from support.objects.job_objects import batch_job, made, pod, subject
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing

@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
-from ganger.queries.lookup.jobs import all_jobs, job_of
-from ganger.queries.why.case.case import Case
+from ganger.history.lookup.jobs import all_jobs, job_of
+from ganger.why.case.case import Case
 from support.objects.job_objects import (
     NODE,
     TEMPLATE,

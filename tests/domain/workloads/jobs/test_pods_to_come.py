@@ -5,8 +5,8 @@ from io import BytesIO
 
 import pytest
 
-from ganger.live.jobs.registry import READER_OF
-from ganger.live.read_kinds.keeping import picked
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.replay.exporting.redact import redact_log
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod, replicated, subject
 from support.questions.asking import answer, case_of, codes

@@ -5,9 +5,9 @@ import json
 
 import pytest
 
-from ganger.live.queues.kueue.reading import kueue_reading
-from ganger.live.read_kinds.keeping import picked
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from support.paths import TESTS
 from support.questions.asking import case_of
 

@@ -10,17 +10,17 @@ import pytest
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import NotUnderstood, ObjectGone, ObjectObserved
+from ganger.domain.observing.checking import check_read_object
+from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.live.observing.journal import Journal
-from ganger.live.observing.observer import Observation, Observer
-from ganger.live.read_kinds.checking import check_read_object
-from ganger.live.read_kinds.events import SLOTS, events_about
-from ganger.live.read_kinds.pod_status import trouble_of
-from ganger.queries.lookup.jobs import all_jobs
-from ganger.queries.why.question import why_job
+from ganger.domain.workloads.read_kinds.events import SLOTS, events_about
+from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.retention import prune
 from ganger.store.files.importing import import_log
+from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
 from support.paths import TESTS
 from support.running.observed import added, observed

@@ -13,13 +13,13 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.objects import Pair, QuotaNode
-from ganger.live.jobs.reader import FieldPath
-from ganger.live.queues.kueue.job_workloads import PRIORITY_LABEL
-from ganger.live.queues.kueue.reading import QUEUE_LABEL
-from ganger.live.read_kinds.declaration import ReadKind
-from ganger.live.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.domain.workloads.jobs.reader import FieldPath
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
+from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _MOST_ALTERNATIVES: Final = 2
 

@@ -2,13 +2,13 @@
 
 from msgspec.structs import replace
 
-from ganger.domain.counterfactuals.cordons import can_reopen, reopen_some
-from ganger.domain.explaining.misfits.closed_nodes import closed_clauses, closed_domains
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.objects import KueuePodSet
-from ganger.queries.why.case.edit_commands import commands_for
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.case.edit_commands import commands_for
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.counterfactuals.cordons import can_reopen, reopen_some
+from ganger.why.explaining.misfits.closed_nodes import closed_clauses, closed_domains
 
 
 def about_closed_nodes(

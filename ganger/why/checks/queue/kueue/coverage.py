@@ -7,12 +7,12 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.objects import total_request
-from ganger.live.read_kinds.policies import LIMIT_RANGE
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.changes import other_queues, regrouped, resource_groups
-from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.changes import other_queues, regrouped, resource_groups
+from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
 class QueueCoverageCheck(Check):

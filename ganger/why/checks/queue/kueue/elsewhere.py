@@ -3,16 +3,16 @@
 from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.stored import (
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.stored import (
     condition_of,
     has_finished,
     stored_workload,
     worker_cluster,
 )
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.controller.parts import top_facts
-from ganger.queries.why.checks.started import runs_elsewhere
+from ganger.why.checks.check import Check
+from ganger.why.checks.controller.parts import top_facts
+from ganger.why.checks.started import runs_elsewhere
 
 
 class WorkloadElsewhereCheck(Check):

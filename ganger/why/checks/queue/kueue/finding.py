@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _SUMMARIES: Final = {
     "admissionCheck": "it waits for an admission check of Kueue",

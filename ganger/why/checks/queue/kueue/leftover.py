@@ -13,12 +13,12 @@ from msgspec import structs
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.state import State
-from ganger.live.jobs.per_state import once_per_state
-from ganger.live.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.awaited.standstill import orphan_of
-from ganger.queries.why.checks.check import Check
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.standstill import orphan_of
+from ganger.why.checks.check import Check
 
 
 class LeftoverWorkloadCheck(Check):

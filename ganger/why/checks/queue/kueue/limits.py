@@ -12,14 +12,14 @@ from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.checks.awaited.kueue_users import with_quota_users
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.changes import raising
-from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
-from ganger.queries.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.awaited.kueue_users import with_quota_users
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.changes import raising
+from ganger.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
 
 _NAMED_HOLDERS: Final = 3
 _OUT: Final = {

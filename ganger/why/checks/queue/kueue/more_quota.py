@@ -8,10 +8,10 @@ from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
 from ganger.domain.quota.tree import QuotaTree
-from ganger.live.read_kinds.kueue import RESOURCE_FLAVOR
-from ganger.live.read_kinds.objects import object_of
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.checks.queue.kueue import changes
+from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.queue.kueue import changes
 
 
 def shortages(grade: FlavorGrade) -> list[ResourceGrade]:
@@ -133,7 +133,7 @@ def _other_flavor(
 
 
 def _fewer_pods(queued: QueuedWorkload, short: Sequence[Sequence[ResourceGrade]]) -> Iterator[Remedy]:
-    from ganger.queries.why.case.job_size import fewer_pods
+    from ganger.why.case.job_size import fewer_pods
 
     if queued.top is None or len(sets := queued.workload.pod_sets) != 1 or not short:
         return

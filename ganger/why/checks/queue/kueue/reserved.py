@@ -6,11 +6,11 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
 class QueueReservedCheck(Check):

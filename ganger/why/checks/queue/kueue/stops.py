@@ -14,9 +14,9 @@ from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.quota.answers import QueueStop
-from ganger.live.foreign.kueue import Kueue
-from ganger.live.read_kinds.declaration import ADMISSION_GATES
-from ganger.live.read_kinds.kueue import (
+from ganger.domain.workloads.foreign.kueue import Kueue
+from ganger.domain.workloads.kept.declaration import ADMISSION_GATES
+from ganger.domain.workloads.read_kinds.kueue import (
     CLUSTER_QUEUE,
     KUEUE_GROUP,
     KUEUE_KINDS,
@@ -24,12 +24,12 @@ from ganger.live.read_kinds.kueue import (
     RESOURCE_FLAVOR,
     WORKLOAD_PRIORITY_CLASS,
 )
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.changes import other_queues, setting, with_priority_class
-from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.changes import other_queues, setting, with_priority_class
+from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 _KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
 

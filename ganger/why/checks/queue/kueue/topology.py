@@ -11,11 +11,11 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
 class QueueTopologyCheck(Check):
@@ -54,8 +54,8 @@ def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
         return None  # an autoscaler may add nodes once the job has quota
     if not level and out.union(rooms) != set(names):
         return None  # a flavor without a topology may take them
-    from ganger.queries.why.case.job_size import fewer_pods
-    from ganger.queries.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+    from ganger.why.case.job_size import fewer_pods
+    from ganger.why.checks.queue.kueue.closed_nodes import about_closed_nodes
 
     where = f"the largest {level}" if level else f"flavor {flavor}"
     closed, remedies = about_closed_nodes(queued, pods, flavor)
@@ -77,7 +77,7 @@ def _domains_if_empty(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) ->
 
 
 def _lacks_room(queued: QueuedWorkload) -> Finding:
-    from ganger.queries.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+    from ganger.why.checks.queue.kueue.closed_nodes import about_closed_nodes
 
     sets = {each.name: each for each in queued.workload.pod_sets}
     clauses: list[Phrase] = []
@@ -108,7 +108,7 @@ def _requirement(pods: KueuePodSet) -> Iterator[Phrase]:
 
 def _preferring(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
     """Return the remedy to prefer the topology that `sets` require. It has edits if a template says that."""
-    from ganger.queries.why.case.job_edits import in_templates
+    from ganger.why.case.job_edits import in_templates
 
     def prefer(template: Manifest) -> None:
         annotations = template["metadata"]["annotations"]

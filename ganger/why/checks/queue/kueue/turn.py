@@ -4,13 +4,13 @@ from collections.abc import Iterator
 
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
-from ganger.queries.why.case.case import Case
-from ganger.queries.why.case.kueue.lookup import queued_workload
-from ganger.queries.why.checks.awaited.ending_jobs import turn_comes
-from ganger.queries.why.checks.awaited.examined import behind
-from ganger.queries.why.checks.check import Check
-from ganger.queries.why.checks.queue.kueue.changes import other_queues, policy
-from ganger.queries.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.case.case import Case
+from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.ending_jobs import turn_comes
+from ganger.why.checks.awaited.examined import behind
+from ganger.why.checks.check import Check
+from ganger.why.checks.queue.kueue.changes import other_queues, policy
+from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 _NAMED = 3
 
