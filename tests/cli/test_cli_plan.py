@@ -10,8 +10,6 @@ from contextlib import ExitStack, closing
 from xml.etree import ElementTree
 
 import pytest
-from tests.replay.planning.test_as_it_happened import two_jobs
-from tests.replay.planning.test_runs import Story
 
 from ganger.plan import plan as planning
 from ganger.store.engine import open_store
@@ -23,6 +21,8 @@ from support.api_servers.real_api_server import HOW_TO_INSTALL, TIMEOUT_S, has_p
 from support.commands.forking import Forked
 from support.commands.serving import GANGER
 from support.objects.gpu_cluster import nodes
+from tests.plan.test_as_it_happened import two_jobs
+from tests.plan.test_runs import Story
 
 pytestmark = pytest.mark.processes
 

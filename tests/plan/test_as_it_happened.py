@@ -3,7 +3,6 @@
 import pytest
 from msgspec import Raw
 from msgspec.structs import replace
-from tests.replay.planning.test_runs import Story, run, run_times
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
@@ -15,6 +14,7 @@ from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import START
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.objects.job_objects import batch_job, owned
+from tests.plan.test_runs import Story, run, run_times
 
 LEAVING = {"taints": [{"key": "ToBeDeletedByClusterAutoscaler", "effect": "NoSchedule"}]}
 

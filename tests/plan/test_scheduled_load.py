@@ -1,14 +1,13 @@
 """The load of a store of `ganger schedule`, in which Pods leave their gangs and follow leaders."""
 
-from tests.live.scheduling.test_followers import Racks
-from tests.live.scheduling.test_gang_terms import DELETED, Gang
-from tests.live.scheduling.test_rules import stored
-
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.plan.recorded_load import load_of_store
 from ganger.plan.run import run_load
 from support.objects.leaders import job_of_set
+from tests.schedule.test_followers import Racks
+from tests.schedule.test_gang_terms import DELETED, Gang
+from tests.schedule.test_rules import stored
 
 
 def test_a_gang_that_is_deleted_while_it_waits_keeps_its_pods(sqlite_store):

@@ -2,7 +2,6 @@
 
 import pytest
 from msgspec.structs import replace
-from tests.replay.planning.test_runs import Story
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
@@ -15,6 +14,7 @@ from ganger.simulate.trace_jobs import GPU_MODEL
 from ganger.testing.manifests import node, pod
 from support.objects.gpu_cluster import job, nodes
 from support.questions.goals import TraceJob, answer, load_of
+from tests.plan.test_runs import Story
 
 MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gpus=0)]
 

@@ -5,9 +5,6 @@ from io import BytesIO
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from tests.live.scheduling.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
-from tests.live.scheduling.test_rules import Scheduled, stored
-from tests.replay.planning.test_runs import limits_of
 
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.deadlines import deadline_of, latest_end, limits_revision
@@ -18,6 +15,9 @@ from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import START
+from tests.plan.test_runs import limits_of
+from tests.schedule.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
+from tests.schedule.test_rules import Scheduled, stored
 
 JOB = job("Job", {})
 

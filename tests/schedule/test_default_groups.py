@@ -3,9 +3,10 @@
 from itertools import permutations
 
 import pytest
-from tests.live.scheduling.test_gang_terms import KAI, RACK, WAYS, Gang
-from tests.live.scheduling.test_gangs_of_kueue import below, workload
-from tests.live.scheduling.test_rules import manifest
+
+from tests.schedule.test_gang_terms import KAI, RACK, WAYS, Gang
+from tests.schedule.test_gangs_of_kueue import below, workload
+from tests.schedule.test_rules import manifest
 
 ORDERS = list(permutations(range(3)))
 JOB = manifest("batch/v1", "Job", "job", {"parallelism": 4})

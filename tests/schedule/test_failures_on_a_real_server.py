@@ -6,16 +6,6 @@ from contextlib import ExitStack
 from http import HTTPStatus
 
 import pytest
-from tests.live.scheduling.test_gpu_policy_on_a_real_server import (
-    JOB_BACKOFF_S,
-    RACK,
-    World,
-    job,
-    name_of,
-    nodes_of,
-)
-from tests.live.scheduling.test_gpu_situations_on_a_real_server import held, member, post, run_on
-from tests.live.scheduling.test_whole_gangs_on_a_real_server import VOLCANO_CRD, VOLCANO_GROUPS
 
 from ganger.cli.main import run
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
@@ -25,6 +15,16 @@ from ganger.worker.clocks import wall_us
 from real_cluster.cluster import condition_of, gang_labels, is_unschedulable, node_of, shared_cluster
 from real_cluster.gateway import Gateway, Refusal
 from support.api_servers.real_api_server import TIMEOUT_S, needs_assets, wait_until
+from tests.schedule.test_gpu_policy_on_a_real_server import (
+    JOB_BACKOFF_S,
+    RACK,
+    World,
+    job,
+    name_of,
+    nodes_of,
+)
+from tests.schedule.test_gpu_situations_on_a_real_server import held, member, post, run_on
+from tests.schedule.test_whole_gangs_on_a_real_server import VOLCANO_CRD, VOLCANO_GROUPS
 
 pytestmark = needs_assets
 

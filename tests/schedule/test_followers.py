@@ -5,8 +5,6 @@ from io import BytesIO
 
 import msgspec
 import pytest
-from tests.live.scheduling.test_gang_terms import DELETED, Gang
-from tests.live.scheduling.test_rules import pod, stored
 
 from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.errors import BadRequest
@@ -30,6 +28,8 @@ from ganger.why.question import why, why_job
 from ganger.worker.cluster import Cluster
 from support.objects.leaders import JOB_SET, LWS, RACK, group_of_set, job_of_set
 from support.questions.asking import answer, codes
+from tests.schedule.test_gang_terms import DELETED, Gang
+from tests.schedule.test_rules import pod, stored
 
 NODES = "a1 a2 b1 b2 b3 c1 c2 c3".split()
 SET = "LeaderWorkerSet/default/serve"

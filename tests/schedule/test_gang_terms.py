@@ -3,7 +3,6 @@
 from io import BytesIO
 
 import pytest
-from tests.live.scheduling.test_rules import Scheduled, codes_of, manifest, node, pod, stored
 
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.observer import Observer
@@ -15,6 +14,7 @@ from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.worker.cluster import Cluster
 from support.questions.asking import answer, codes
+from tests.schedule.test_rules import Scheduled, codes_of, manifest, node, pod, stored
 
 RACK = "example.com/rack"
 REQUIRED = "kueue.x-k8s.io/podset-required-topology"

@@ -3,10 +3,10 @@
 from io import BytesIO
 
 import pytest
-from tests.live.scheduling.test_gang_terms import Gang
-from tests.live.scheduling.test_rules import manifest, node, pod, stored
 
 from ganger.replay.exporting.redact import redact_log
+from tests.schedule.test_gang_terms import Gang
+from tests.schedule.test_rules import manifest, node, pod, stored
 
 KUEUE = "kueue.x-k8s.io"
 QUEUED = {f"{KUEUE}/queue-name": "team"}

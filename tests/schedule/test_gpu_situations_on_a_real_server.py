@@ -4,16 +4,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack
 
 import pytest
-from tests.live.scheduling.test_gangs_of_kueue import KUEUE
-from tests.live.scheduling.test_gpu_policy_on_a_real_server import (
-    PREFERRED,
-    RACK,
-    World,
-    job,
-    name_of,
-    nodes_of,
-)
-from tests.live.scheduling.test_kueue_on_a_real_server import CRD
 
 from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, rfc3339
@@ -23,6 +13,16 @@ from ganger.worker.clocks import wall_us
 from real_cluster.cluster import gang_labels, is_unschedulable, node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects import devices
+from tests.schedule.test_gangs_of_kueue import KUEUE
+from tests.schedule.test_gpu_policy_on_a_real_server import (
+    PREFERRED,
+    RACK,
+    World,
+    job,
+    name_of,
+    nodes_of,
+)
+from tests.schedule.test_kueue_on_a_real_server import CRD
 
 pytestmark = needs_assets
 

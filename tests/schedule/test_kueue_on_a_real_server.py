@@ -2,12 +2,11 @@
 
 from pathlib import Path
 
-from tests.live.scheduling.test_gangs_of_kueue import KUEUE, QUEUED, in_group, workload
-from tests.live.scheduling.test_whole_gangs_on_a_real_server import VOLCANO_CRD
-
 from ganger.testing.manifests import node, pod
 from real_cluster.cluster import node_of, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
+from tests.schedule.test_gangs_of_kueue import KUEUE, QUEUED, in_group, workload
+from tests.schedule.test_whole_gangs_on_a_real_server import VOLCANO_CRD
 
 pytestmark = needs_assets
 

@@ -4,8 +4,6 @@ from io import BytesIO
 
 import pytest
 from msgspec.structs import replace
-from tests.live.scheduling.test_gang_terms import KAI, RACK, Gang
-from tests.live.scheduling.test_rules import manifest, node, stored
 
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME, PREFERRED_TOPOLOGY
@@ -14,6 +12,8 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.schedule.pod_status import ignored_topology
 from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster
+from tests.schedule.test_gang_terms import KAI, RACK, Gang
+from tests.schedule.test_rules import manifest, node, stored
 
 BLOCK = "example.com/block"
 OF_KAI = {KAI_PREFERRED: "rack", KAI_TOPOLOGY_NAME: "t"}

@@ -1,10 +1,10 @@
 """A gang has nothing of an earlier run with its name, and its minimum falls only once it has started."""
 
 import pytest
-from tests.live.scheduling.test_gang_terms import DELETED, Gang, each_way
-from tests.live.scheduling.test_rules import manifest, pod
 
 from ganger.domain.state.gating import GANG_MINIMUM
+from tests.schedule.test_gang_terms import DELETED, Gang, each_way
+from tests.schedule.test_rules import manifest, pod
 
 FOREIGN = ("labels", "LeaderWorkerSet", "Volcano", "coscheduling", "KAI")
 LEFT_OVER = {

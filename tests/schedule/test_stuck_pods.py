@@ -1,13 +1,12 @@
 """A kubelet's last delete does not make a Pod stuck."""
 
-from tests.live.scheduling.test_rules import Scheduled, pod
-
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.gpu.stuck import newly_stuck
 from ganger.schedule.stuck_pods import REMOVED_WITHIN_US, StuckPods
 from support.objects.build import START
+from tests.schedule.test_rules import Scheduled, pod
 
 
 def terminating(grace):

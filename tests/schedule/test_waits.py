@@ -4,14 +4,14 @@ from itertools import permutations
 
 import pytest
 from msgspec.structs import replace
-from tests.live.scheduling.test_gang_terms import Gang, each_way
-from tests.live.scheduling.test_rules import gang, manifest, member, pod
 
 from ganger.domain.describing.contention import entity_waits_since
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import reservations
+from tests.schedule.test_gang_terms import Gang, each_way
+from tests.schedule.test_rules import gang, manifest, member, pod
 
 HOUR = 3600 * SECOND
 

@@ -5,8 +5,6 @@ from contextlib import ExitStack
 from copy import deepcopy
 
 import pytest
-from tests.live.scheduling.test_gpu_policy_on_a_real_server import World, job, name_of
-from tests.live.scheduling.test_whole_gangs_on_a_real_server import VOLCANO_CRD
 
 from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -14,6 +12,8 @@ from ganger.testing.manifests import Manifest
 from ganger.worker.clocks import wall_us
 from real_cluster.cluster import RealCluster, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
+from tests.schedule.test_gpu_policy_on_a_real_server import World, job, name_of
+from tests.schedule.test_whole_gangs_on_a_real_server import VOLCANO_CRD
 
 pytestmark = needs_assets
 

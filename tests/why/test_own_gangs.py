@@ -1,13 +1,13 @@
 """A Job with `spec.scheduling`: its objects, its minimum, its condition, and where a remedy goes."""
 
 import pytest
-from tests.live.scheduling.test_gangs_of_kueue import below
-from tests.live.scheduling.test_rules import manifest, node, pod
 
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE, own_gang
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.testing import manifests
 from support.questions.asking import answer, codes
+from tests.schedule.test_gangs_of_kueue import below
+from tests.schedule.test_rules import manifest, node, pod
 
 TRAIN = "Job/default/train"
 GANG = {"schedulingPolicy": {"gang": {}}}

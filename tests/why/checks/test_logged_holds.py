@@ -5,7 +5,6 @@ from contextlib import closing
 from io import BytesIO
 
 import pytest
-from tests.queries.why.checks.test_held_room import texts
 
 from ganger.domain.describing.difference import difference
 from ganger.domain.findings.phrase import Audience, Ref
@@ -31,6 +30,7 @@ from ganger.worker.cluster import Cluster
 from support.objects.gpu_cluster import GpuCluster, job, nodes
 from support.questions.asking import in_log
 from tests.releases.test_folding import unpacked
+from tests.why.checks.test_held_room import texts
 
 BIG = "PodGroup/default/big"
 
