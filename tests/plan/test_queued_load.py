@@ -7,7 +7,6 @@ from itertools import takewhile
 import pytest
 from msgspec import Raw
 from msgspec.structs import replace
-from tests.queries.report.test_job_tracker import DAY, day
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
@@ -20,6 +19,7 @@ from ganger.plan.saved_load import load_of_saved
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 from support.running.observed import FOREIGN, observed, read_changes
+from tests.report.test_job_tracker import DAY, day
 
 
 def run(load, nodes=None):
