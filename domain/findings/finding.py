@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.findings.codes import BEFORE_NODES_CODES, NOT_READ, Code
 from ganger.domain.findings.edits import Edit
 from ganger.domain.findings.phrase import Phrase, Ref
 
@@ -95,12 +96,6 @@ WAIT_FOR_RETRY: Final = "waitForRetry"
 
 WAIT_FOR_JOBS: Final = "waitForJobs"
 
-QUOTA_CODES: Final = ("queue.quotaExceeded", "queue.overLimit", "creation.quotaExceeded")
-BEHIND_CODES: Final = ("queue.behindAnother", "queue.borrowingBlocked")
-"""The causes that a job would not have if no other job waited."""
-BEFORE_NODES_CODES: Final = (*QUOTA_CODES, *BEHIND_CODES, "queue.topology")
-"""The causes before the scheduling stage that more quota or more nodes can lift."""
-
 
 class Remedy(msgspec.Struct, frozen=True, kw_only=True):
     """A change that may start the job: an instruction in the imperative, and the `edits` that make it.
@@ -162,7 +157,7 @@ class Coded:
     @property
     def is_about_unread(self) -> bool:
         """Whether it only says which kinds the checks of its stage lack."""
-        return self.code.endswith(".notRead")
+        return self.code.endswith(NOT_READ)
 
     @property
     def doubts_start(self) -> bool:
@@ -248,7 +243,7 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
     @property
     def is_about_room(self) -> bool:
         """Whether it is about the nodes or the quota for the job, and not about a rule for each Pod."""
-        is_of_nodes = self.stage is Stage.SCHEDULING and self.code != "scheduling.minimum"
+        is_of_nodes = self.stage is Stage.SCHEDULING and self.code != Code.SCHEDULING_MINIMUM
         return is_of_nodes or self.code in BEFORE_NODES_CODES
 
 

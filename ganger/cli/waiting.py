@@ -15,6 +15,7 @@ from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedName
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import GangerError
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook
 from ganger.why.answer.explanation import Explanation
 
@@ -90,7 +91,7 @@ def _cause_of(told: Explanation) -> Hashable:
 
 
 def _is_hopeless(told: Explanation) -> bool:
-    is_due_later = any(each.code == "controller.noJobYet" for each in told.findings)
+    is_due_later = any(each.code == Code.CONTROLLER_NO_JOB_YET for each in told.findings)
     return told.outlook in (Outlook.STUCK, Outlook.IDLE) and not (is_due_later or told.not_watched)
 
 

@@ -11,7 +11,7 @@ from msgspec import json
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.findings.finding import Effect, Finding, Stage
+from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import Payload, PodAdded
 from ganger.domain.workloads.controllers.gangs import in_queue, with_gang
@@ -96,7 +96,7 @@ def with_pods(
 def stops_or_doubts(finding: Finding) -> bool:
     """Whether `finding` needs a change or says what ganger cannot tell. That no cause was found does not."""
     is_told = finding.needs_change or finding.status is Effect.UNKNOWN
-    return is_told and not finding.code.endswith(".nothingFound")
+    return is_told and finding.topic is not Topic.NO_CAUSE
 
 
 def _is_about_start(finding: Finding) -> bool:

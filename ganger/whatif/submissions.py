@@ -8,6 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
@@ -42,8 +43,6 @@ from ganger.worker.cluster import USER
 
 _EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""
-
-_NO_SCHEDULER: Final = "scheduling.noScheduler"
 
 
 class QueueAnswer(NamedTuple):
@@ -91,13 +90,19 @@ class Submission(NamedTuple):
         """Whether the Pods that it needs have nodes, and else what `why` says of it."""
         placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
         # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
-        lasting = [each for each in self.findings if not each.needs_change or each.code == _NO_SCHEDULER]
+        lasting = [
+            each
+            for each in self.findings
+            if not each.needs_change or each.code == Code.SCHEDULING_NO_SCHEDULER
+        ]
         if placed >= min(self.needed, case.job.needed or self.needed):
             return True, lasting
         found = findings_of(case) if case.job.pods else ()
         stages = (Stage.SCHEDULING, *(() if case.job.parts else (Stage.QUEUE,)))
         late = [
-            each for each in found if each.is_blocking and each.stage in stages and each.code != _NO_SCHEDULER
+            each
+            for each in found
+            if each.is_blocking and each.stage in stages and each.code != Code.SCHEDULING_NO_SCHEDULER
         ]
         return False, [*lasting, *late] if late else self.findings
 
@@ -205,7 +210,7 @@ def _may_use_several_flavors(case: Case, findings: Iterable[Finding]) -> bool:
     ):
         return False
     has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
-    return has_several and any(each.code == "queue.quotaExceeded" for each in findings)
+    return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
 
 
 def _with_annotations(roles: Sequence[PodRole], written: Mapping[str, Any] | None) -> Sequence[PodRole]:

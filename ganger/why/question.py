@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TypeAlias
 
 from ganger.domain.describing.figures import VerdictKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.phrase import Audience, Listed, Ref, phrase, sees_all
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
@@ -152,7 +153,7 @@ def _checked(case: Case, budget: _Budget = None) -> Conclusions:
 def _about_job(case: Case, budget: _Budget) -> Conclusions:
     """The conclusions about a job. If it is deleted, they begin with the findings of its last wait."""
     cluster, now = case.cluster, _checked(case, budget)
-    deleted = first_of(now.findings, "controller.deleted")
+    deleted = first_of(now.findings, Code.CONTROLLER_DELETED)
     began = None if deleted is None else deletion_of_job(cluster.log, case.ref, case.state.position)
     if deleted is None or began is None or began.position <= cluster.log.begins_after():
         return now

@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Quoted
 
 _AMOUNTS: Final = r"(?:[^\s=,]+=[0-9.]+[a-zA-Z]{0,2}[0-9]*,?)+"
@@ -14,24 +15,27 @@ _FIGURES: Final = " ".join(rf"{word}: (?P<{word}>{_AMOUNTS})" for word in ("requ
 
 # A webhook or a policy can say anything, so they come first.
 _WORDS: Final = (
-    ("webhookDenied", r'admission webhook "(?P<name>[^"\s]+)" denied the request'),
-    ("webhookFailed", r'failed calling webhook "(?P<name>[^"\s]+)"'),
-    ("policyDenied", r"ValidatingAdmissionPolicy '(?P<name>[^'\s]+)'.* denied request"),
-    ("quotaExceeded", rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
+    (Code.CREATION_WEBHOOK_DENIED, r'admission webhook "(?P<name>[^"\s]+)" denied the request'),
+    (Code.CREATION_WEBHOOK_FAILED, r'failed calling webhook "(?P<name>[^"\s]+)"'),
+    (Code.CREATION_POLICY_DENIED, r"ValidatingAdmissionPolicy '(?P<name>[^'\s]+)'.* denied request"),
+    (Code.CREATION_QUOTA_EXCEEDED, rf"exceeded quota: (?P<name>[^,\s]+), {_FIGURES}"),
     (
-        "quotaNeedsResources",
+        Code.CREATION_QUOTA_NEEDS_RESOURCES,
         r"failed quota: (?P<name>[^:\s]+): must specify (?P<what>[\w.]+)(?: for: (?P<containers>[\w,-]+))?",
     ),
     (
-        "limitRange",
+        Code.CREATION_LIMIT_RANGE,
         r"(?:m(?:in|ax)imum (?P<what>\S+) usage|max limit to request ratio) per (?:Container|Pod)",
     ),
-    ("podSecurity", r'violates PodSecurity "(?P<name>[a-z]+):'),
-    ("serviceAccountMissing", r'serviceaccount "(?P<name>[^"\s]+)" not found'),
-    ("runtimeClassMissing", r'RuntimeClass "(?P<name>[^"\s]+)" not found'),
-    ("priorityClassMissing", r"no PriorityClass with name (?P<name>\S+) was found"),
-    ("priorityMismatch", r"value of (?P<what>priority|PreemptionPolicy) \(\S+\) must not be provided"),
-    ("invalidTemplate", r'Pod "[^"]*" is invalid: \[?(?P<what>[^:\s]+)'),
+    (Code.CREATION_POD_SECURITY, r'violates PodSecurity "(?P<name>[a-z]+):'),
+    (Code.CREATION_SERVICE_ACCOUNT_MISSING, r'serviceaccount "(?P<name>[^"\s]+)" not found'),
+    (Code.CREATION_RUNTIME_CLASS_MISSING, r'RuntimeClass "(?P<name>[^"\s]+)" not found'),
+    (Code.CREATION_PRIORITY_CLASS_MISSING, r"no PriorityClass with name (?P<name>\S+) was found"),
+    (
+        Code.CREATION_PRIORITY_MISMATCH,
+        r"value of (?P<what>priority|PreemptionPolicy) \(\S+\) must not be provided",
+    ),
+    (Code.CREATION_INVALID_TEMPLATE, r'Pod "[^"]*" is invalid: \[?(?P<what>[^:\s]+)'),
 )
 
 _REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|\w*Creat(?:e|ion)\w*Failed")
@@ -59,8 +63,8 @@ def creation_refusal(said: Quoted) -> CreationRefusal | None:
     """None if an Event or a status is not about something that could not be created."""
     if not (_REASONS.fullmatch(said.reason) or _OF_A_POD.search(said.message)):
         return None
-    for cause, pattern in _WORDS:
+    for code, pattern in _WORDS:
         if found := re.search(pattern, said.message):
             words = {name: word for name, word in found.groupdict().items() if word}
-            return CreationRefusal(f"creation.{cause}", said, words)
-    return CreationRefusal("creation.refused", said, {})
+            return CreationRefusal(code, said, words)
+    return CreationRefusal(Code.CREATION_REFUSED, said, {})

@@ -7,6 +7,7 @@ from msgspec import UNSET
 
 from ganger.advising.not_judged import QUOTA
 from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import joined
 from ganger.domain.kube.times import rfc3339_micro
@@ -91,13 +92,13 @@ def _comparison(case: Case, findings: Sequence[Finding], *, is_quota_judged: boo
     if unit.is_logged:
         return Comparison()
     placing = [each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread]
-    doubt, over = first_of(findings, "scheduling.notJudged"), first_of(findings, *OF_GANG_QUEUES)
+    doubt, over = first_of(findings, Code.SCHEDULING_NOT_JUDGED), first_of(findings, *OF_GANG_QUEUES)
     judged = over or doubt or next((each for each in placing if each.agrees is not None), None)
     agrees = None if judged is None else judged.agrees
     not_judged = [name for each in placing for name in each.not_judged]
     if unit.standing is Standing.NOT_ADMITTED and not (agrees or over or is_quota_judged):
         not_judged.append(QUOTA)
     main = over or doubt or next(iter(placing), findings[0])
-    needs_lead = main.code == "scheduling.room" or main.status is Effect.UNKNOWN
+    needs_lead = main.code == Code.SCHEDULING_ROOM or main.status is Effect.UNKNOWN
     finds = (_LEADS.get(main.status, _NO_ROOM) if needs_lead else "", *joined(main.clauses, "; "))
     return Comparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

@@ -11,8 +11,9 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.contention import started
+from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Private, Ref, few_of
 from ganger.domain.kube.ages import duration, duration_rounded_up, for_so_long
@@ -139,7 +140,9 @@ def _in_line(case: Case, main: Finding) -> Finding:
     """Return `main` with the job's place in line, and with the remedy to wait."""
     line, overtakers = line_of(case, main), _overtakers(case, main)
     ahead = () if line is None else line.ahead
-    if len(ahead) > (main.code in (*BEHIND_CODES, "scheduling.heldForAnother")):  # these name one job already
+    if len(ahead) > (
+        main.code in (*BEHIND_CODES, Code.SCHEDULING_HELD_FOR_ANOTHER)
+    ):  # these name one job already
         count = f"{so_many(len(ahead), 'job')} {number_of(len(ahead), 'is', 'are')} ahead of it: "
         main = main.with_early_clauses([(count, *few_of((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
@@ -148,7 +151,7 @@ def _in_line(case: Case, main: Finding) -> Finding:
     remedies = [_with_own_deadline(case, wait), *others]
     if overtakers and (stop := _against_overtaking(case, main)) is not None:
         remedies = [stop, *(each for each in remedies if each.kind != USE_POLICY)]
-    cause = () if ahead and main.code == "queue.behindAnother" else ("; ", *main.summary)
+    cause = () if ahead and main.code == Code.QUEUE_BEHIND_ANOTHER else ("; ", *main.summary)
     return replace(main, summary=(_turn(line, overtakers), *cause), remedies=tuple(remedies))
 
 
@@ -277,7 +280,7 @@ def _users(case: Case, main: Finding, *, only_lasting: bool) -> Iterator[Phrase]
 
 def _lacking_on_nodes(case: Case, main: Finding) -> tuple[str, set[str]]:
     """Return the resource that the job lacks, and the nodes that count. The users of a quota are known."""
-    if main.code == "queue.topology" and (queued := queued_workload(case)) is not None:
+    if main.code == Code.QUEUE_TOPOLOGY and (queued := queued_workload(case)) is not None:
         chosen = (each.flavor for each in queued.admission.grades if each.chosen)
         nodes = {node.name for flavor in chosen for node in queued.queues.nodes_of(flavor)}
         return scarcest_resource(queued) or "", nodes

@@ -9,6 +9,7 @@ from ganger.advising.not_judged import in_words
 from ganger.advising.unjudged_reasons import kind_of_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.domain.describing.next_try import missing_below
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
@@ -24,14 +25,14 @@ from ganger.why.case.kueue.stored import is_admitted
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.why.explaining.analysis import Analysis, RootCause
 
-OF_GANG_QUEUES = ("queue.unusable", "queue.overLimit")
+OF_GANG_QUEUES = (Code.QUEUE_UNUSABLE, Code.QUEUE_OVER_LIMIT)
 """A Queue of Volcano or KAI comes before the room on the nodes."""
 
 
 def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Status:
     """In a cluster that ganger runs, this is what the `analysis` of the logged attempt says."""
     unit, status = case.unit, Status.of(analysis)
-    if elsewhere := first_of(findings, "queue.finished", "queue.sentElsewhere"):
+    if elsewhere := first_of(findings, Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE):
         return replace(status, notes=elsewhere.clauses, quorum=None)  # it lacks no Pods here
     if unit is None or unit.standing is Standing.DONE:
         if unit is not None and status.verdict is VerdictKind.GATED and is_admitted(case):
@@ -42,7 +43,7 @@ def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> St
         status = _at_another_stage(case, status, analysis, findings)
     elif not unit.is_logged:
         status = _as_reported(unit, status, findings)
-        if chosen := first_of(findings, "binding.waitsForBinder"):  # its scheduler takes no refusal back
+        if chosen := first_of(findings, Code.BINDING_WAITS_FOR_BINDER):  # its scheduler takes no refusal back
             verdict = VerdictKind.WAITING_ON_BINDING
             status = replace(status, verdict=verdict, summary=chosen.summary, scheduler=None)
         if over := first_of(findings, *OF_GANG_QUEUES):
@@ -107,7 +108,7 @@ def _held(unit: SchedulingUnit, status: Status, findings: Sequence[Finding]) -> 
     elif quorum is not None:
         quorum = structs.replace(quorum, missing=())
     running = sum(len(each.pods) for each in unit.analysis.bound)
-    given_up = first_of(findings, "queue.deactivated")
+    given_up = first_of(findings, Code.QUEUE_DEACTIVATED)
     return replace(
         status,
         verdict=VerdictKind.PARTLY_SCHEDULED if running else VerdictKind.GATED,
@@ -127,7 +128,7 @@ def _cause_of_hold(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCau
     from ganger.domain.workloads.foreign.missing_quota import missing_quota
 
     path = (unit.analysis.group or unit.analysis.object.subject,)
-    quota, room = first_of(findings, "queue.quotaExceeded"), first_of(findings, "scheduling.room")
+    quota, room = first_of(findings, Code.QUEUE_QUOTA_EXCEEDED), first_of(findings, Code.SCHEDULING_ROOM)
     if quota is not None and (lacking := missing_quota(unit.reported.message)):
         return RootCause(kind=CauseKind.QUOTA, path=path, clauses=quota.clauses, resource=lacking[0].resource)
     if room is None or room.status is not Effect.BLOCKS:
@@ -158,11 +159,11 @@ def _not_refused(unit: SchedulingUnit, status: Status, findings: Sequence[Findin
     if status.verdict is not VerdictKind.PARTLY_SCHEDULED:
         verdict = VerdictKind.PENDING if reported.refusal is None else VerdictKind.UNSCHEDULABLE
         status = replace(status, verdict=verdict)
-    if unserved := first_of(findings, "scheduling.noScheduler"):
+    if unserved := first_of(findings, Code.SCHEDULING_NO_SCHEDULER):
         status = replace(status, notes=(unserved.summary,))
     if opinion is None:
         return replace(status, hold=None)
-    if first_of(findings, "scheduling.nodesChosen"):
+    if first_of(findings, Code.SCHEDULING_NODES_CHOSEN):
         if status.verdict is VerdictKind.PENDING:
             return replace(status, verdict=VerdictKind.WAITING_ON_BINDING, notes=((opinion.awaited or "",),))
     elif unit.standing is Standing.FITS and (reasons := reported.unjudged_reasons):

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
@@ -16,11 +17,11 @@ from ganger.why.checks.program_logs import log_step
 from ganger.why.checks.progress import stalled_us
 
 _AWAIT_PROGRAM: Final = (
-    "controller.waits",
-    "controller.warns",
-    "controller.notReady",
-    "queue.notReleased",
-    "scheduling.fits",
+    Code.CONTROLLER_WAITS,
+    Code.CONTROLLER_WARNS,
+    Code.CONTROLLER_NOT_READY,
+    Code.QUEUE_NOT_RELEASED,
+    Code.SCHEDULING_FITS,
 )
 """At these findings the job waits only for a program, which needs seconds if it is well."""
 

@@ -3,19 +3,23 @@
 from collections.abc import Sequence
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.why.case.case import Case
 from ganger.why.checks.started import enough_are_bound
 
 _NOT_WAITING: Final = frozenset(
     (
-        *(
-            f"controller.{cause}"
-            for cause in "childFailed deadlineExceeded deleted failed noJobYet scaledToZero suspended".split()
-        ),
-        "controller.neverDue",
-        "queue.deactivated",
-        "queue.finished",
+        Code.CONTROLLER_CHILD_FAILED,
+        Code.CONTROLLER_DEADLINE_EXCEEDED,
+        Code.CONTROLLER_DELETED,
+        Code.CONTROLLER_FAILED,
+        Code.CONTROLLER_NO_JOB_YET,
+        Code.CONTROLLER_SCALED_TO_ZERO,
+        Code.CONTROLLER_SUSPENDED,
+        Code.CONTROLLER_NEVER_DUE,
+        Code.QUEUE_DEACTIVATED,
+        Code.QUEUE_FINISHED,
     )
 )
 
@@ -36,5 +40,5 @@ def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
 def _makes_room_itself(case: Case, headline: Finding) -> bool:
     """A Pod that has succeeded shows that those which run will end, and leave their quota to the next."""
     job = case.job
-    lacks_quota = headline.code == "creation.quotaExceeded" and bool(job.bound)
+    lacks_quota = headline.code == Code.CREATION_QUOTA_EXCEEDED and bool(job.bound)
     return lacks_quota and any(pod.phase == "Succeeded" for pod in job.pods)

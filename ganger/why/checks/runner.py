@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import QUOTA
 from ganger.advising.unread_kinds import how_to_get
 from ganger.advising.unread_objects import NO_PODS, has_read_pods
+from ganger.domain.findings.codes import NOT_READ, Code
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.kube.kinds import POD
@@ -47,7 +48,7 @@ def findings_of(case: Case) -> list[Finding]:
 
 def _without_useless_placement(found: Sequence[Finding]) -> Sequence[Finding]:
     """A worker whose leader has ended for good needs no node. So no room is searched or advised for it."""
-    if any((each.code, each.status) == ("startup.leaderEnded", Effect.BLOCKS) for each in found):
+    if any((each.code, each.status) == (Code.STARTUP_LEADER_ENDED, Effect.BLOCKS) for each in found):
         return [each for each in found if each.stage is not Stage.SCHEDULING]
     return found
 
@@ -57,14 +58,16 @@ def _depends_on_unread_pods(case: Case, found: Sequence[Finding]) -> bool:
     if case.forked_at is not None or has_read_pods(case.cluster, case.state):
         return False
     is_certain = any(each.is_blocking and (each.said or not _is_about_absence(each)) for each in found)
-    is_elsewhere = any(each.code in ("controller.managedElsewhere", "queue.sentElsewhere") for each in found)
+    is_elsewhere = any(
+        each.code in (Code.CONTROLLER_MANAGED_ELSEWHERE, Code.QUEUE_SENT_ELSEWHERE) for each in found
+    )
     return not (is_certain or is_elsewhere or has_started(case, found))
 
 
 def _pods_not_read(case: Case) -> Finding:
     save = "save them with `kubectl get pods -A -o yaml`, and give that file, too"
     return Finding(
-        code="controller.podsNotRead",
+        code=Code.CONTROLLER_PODS_NOT_READ,
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
         summary=("cannot tell whether it has Pods",),
@@ -73,7 +76,9 @@ def _pods_not_read(case: Case) -> Finding:
 
 
 def _is_about_absence(finding: Finding) -> bool:
-    return finding.stage in (Stage.CREATION, Stage.SCHEDULING) or finding.code == "controller.podsNotMade"
+    return (
+        finding.stage in (Stage.CREATION, Stage.SCHEDULING) or finding.code == Code.CONTROLLER_PODS_NOT_MADE
+    )
 
 
 def _is_ahead(finding: Finding) -> bool:
@@ -117,7 +122,7 @@ def _not_read(case: Case, stage: Stage, checks: Iterable[Check]) -> Iterator[Fin
         kinds = ", ".join(plural(kind.name) for kind in unread)
         has_some = any(case.state.read_objects.get(kind.qualified) for kind in unread)
         yield Finding(
-            code=f"{stage}.notRead",
+            code=stage + NOT_READ,
             status=Effect.UNKNOWN,
             summary=(f"{kinds} were not {'all ' if has_some else ''}read",),
             clauses=((how_to_get(case.state, unread),),),

@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.jobs import life
@@ -24,7 +25,7 @@ from ganger.why.checks.node_health import is_lost
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What blocks Pods at these stages does not count once a gang has its minimum."""
 _NOT_BEGUN: Final = (Progress.WAITS, Progress.WAITS_FOR_READY)
-_CANNOT_TELL: Final = ("queue.sentElsewhere", "controller.podsNotRead", "controller.noPods")
+_CANNOT_TELL: Final = (Code.QUEUE_SENT_ELSEWHERE, Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_NO_PODS)
 
 
 def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
@@ -33,7 +34,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.has_ended:
         return facts.succeeded is not None
-    if ended := next((each for each in findings if each.code == "queue.finished"), None):
+    if ended := next((each for each in findings if each.code == Code.QUEUE_FINISHED), None):
         return not ended.is_blocking
     if runs_elsewhere(case):
         return True
@@ -42,7 +43,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     blocking = {finding.stage for finding in findings if finding.is_blocking}
     if not blocking.issubset(_OF_SOME_PODS):
         return False
-    if not blocking and any(each.code == "controller.scheduleUnknown" for each in findings):
+    if not blocking and any(each.code == Code.CONTROLLER_SCHEDULE_UNKNOWN for each in findings):
         return None
     if facts is not None and case.forked_at is None:
         if facts.says(*_NOT_BEGUN):

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.advising.unjudged_reasons import known_reasons
 from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import NODE
@@ -33,7 +34,7 @@ _FOR_POD_SLOTS: Final = "remove Pods that are not needed, or ask your administra
 
 def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings` for a reader. A trial cannot see a message end, so remedies are tested without this step."""
-    if findings and findings[0].code == "controller.notResumed" and not case.job.groups:
+    if findings and findings[0].code == Code.CONTROLLER_NOT_RESUMED and not case.job.groups:
         from ganger.why.checks.unread_workload import with_warning_of_workload
 
         return [with_warning_of_workload(case, findings[0]), *findings[1:]]
@@ -45,7 +46,7 @@ def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
         return list(findings)
     if doubt.topic is Topic.NO_CAUSE:
         return [told, *others]
-    if doubt.code == "scheduling.notJudged":
+    if doubt.code == Code.SCHEDULING_NOT_JUDGED:
         doubt = replace(doubt, summary=("ganger cannot confirm this",))
         if _is_guess(case) or is_forbidden(case.state, NODE):  # the note about missing rights says it
             doubt = replace(doubt, repeats=(told.code,))

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
@@ -41,12 +42,12 @@ def _own_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     """The steps that are worth showing beside other remedies."""
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
-    if finding.code in ("scheduling.resources", "scheduling.room", "scheduling.topology"):
+    if finding.code in (Code.SCHEDULING_RESOURCES, Code.SCHEDULING_ROOM, Code.SCHEDULING_TOPOLOGY):
         from ganger.why.next_steps.pod_slots import steps_for_pod_slots
 
         if steps := steps_for_pod_slots(case, finding):
             return steps
-    if finding.code in ("scheduling.volumes", "scheduling.room") and case.state.volumes.claims:
+    if finding.code in (Code.SCHEDULING_VOLUMES, Code.SCHEDULING_ROOM) and case.state.volumes.claims:
         from ganger.why.next_steps.volume_claims import steps_for_claims
 
         return steps_for_claims(case)

@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
@@ -25,43 +26,50 @@ _IN_LOG: Final = ""
 _VICTIMS: Final = "if the preempted Pods do not end, check their nodes and their finalizers"
 
 STEPS: Final[Mapping[str, str]] = {
-    "controller.deleted": "submit the job again, if it is still needed",
-    "controller.notReady": "find out why its Pods are not ready: check their readiness probes and their logs",
-    "controller.notResumed": _IN_LOG,
-    "queue.admissionCheck": "check that the controller of the AdmissionCheck runs; its log may tell more",
-    "queue.finished": "submit the job again, if it is still needed",
-    "queue.hasQuota": _IN_LOG,
-    "queue.noFlavor": "give the Pods a selector and tolerations that suit a flavor, or use another queue",
-    "queue.noReclaim": "add nodes, or ask for a larger quota for its Queue",
-    "queue.overLimit": "ask for a higher limit, or make the job smaller",
-    "queue.preempts": _VICTIMS,
-    "queue.quotaExceeded": "ask for more quota, make the job smaller, or use another queue",
-    "queue.topology": "add nodes to one topology domain, or require a wider domain",
-    "scheduling.affinity": "add nodes that meet its selector and its affinity, or loosen these rules",
-    "scheduling.cordons": "find out why the nodes are cordoned, or add nodes",
-    "scheduling.error": "remove the cause that the error names",
-    "scheduling.gates": "check the controller that is to remove the scheduling gates",
-    "scheduling.heldForAnother": _MORE_ROOM,
-    "scheduling.members": "submit the job again with members that agree in that field",
-    "scheduling.minimum": "create the missing members, or lower the minimum",
-    "scheduling.missingClaim": "create the ResourceClaim or its template, or correct it",
-    "scheduling.missingGroup": "create the missing group, or correct the references to groups",
-    "scheduling.neededMember": "create that member or add a node that suits it, or lower its requests",
-    "scheduling.nodesChosen": "check that the provisioner or the driver runs",
-    "scheduling.plugin": "change what the plugin objects to, or the scheduler's configuration",
-    "scheduling.ports": "use another host port or none, or add nodes",
-    "scheduling.preemption": _VICTIMS,
-    "scheduling.resourceClaims": "add devices that match its claims, or claim other devices",
-    "scheduling.resources": _MORE_ROOM,
-    "scheduling.room": "change the job or the nodes, so that all its Pods fit",
-    "scheduling.roomKept": _IN_LOG,
-    "scheduling.taints": "find out why the nodes are tainted, or add nodes without that taint",
-    "scheduling.topology": "add nodes where the topology constraint needs them, or loosen the constraint",
-    "scheduling.volumes": "give its Pods claims whose volumes they can use on a node with free capacity",
-    "scheduling.wouldNotBind": "change its claims, or let ganger read what it lacks; or use kube-scheduler",
+    Code.CONTROLLER_DELETED: "submit the job again, if it is still needed",
+    Code.CONTROLLER_NOT_READY: (
+        "find out why its Pods are not ready: check their readiness probes and their logs"
+    ),
+    Code.CONTROLLER_NOT_RESUMED: _IN_LOG,
+    Code.QUEUE_ADMISSION_CHECK: "check that the controller of the AdmissionCheck runs; its log may tell more",
+    Code.QUEUE_FINISHED: "submit the job again, if it is still needed",
+    Code.QUEUE_HAS_QUOTA: _IN_LOG,
+    Code.QUEUE_NO_FLAVOR: "give the Pods a selector and tolerations that suit a flavor, or use another queue",
+    Code.QUEUE_NO_RECLAIM: "add nodes, or ask for a larger quota for its Queue",
+    Code.QUEUE_OVER_LIMIT: "ask for a higher limit, or make the job smaller",
+    Code.QUEUE_PREEMPTS: _VICTIMS,
+    Code.QUEUE_QUOTA_EXCEEDED: "ask for more quota, make the job smaller, or use another queue",
+    Code.QUEUE_TOPOLOGY: "add nodes to one topology domain, or require a wider domain",
+    Code.SCHEDULING_AFFINITY: "add nodes that meet its selector and its affinity, or loosen these rules",
+    Code.SCHEDULING_CORDONS: "find out why the nodes are cordoned, or add nodes",
+    Code.SCHEDULING_ERROR: "remove the cause that the error names",
+    Code.SCHEDULING_GATES: "check the controller that is to remove the scheduling gates",
+    Code.SCHEDULING_HELD_FOR_ANOTHER: _MORE_ROOM,
+    Code.SCHEDULING_MEMBERS: "submit the job again with members that agree in that field",
+    Code.SCHEDULING_MINIMUM: "create the missing members, or lower the minimum",
+    Code.SCHEDULING_MISSING_CLAIM: "create the ResourceClaim or its template, or correct it",
+    Code.SCHEDULING_MISSING_GROUP: "create the missing group, or correct the references to groups",
+    Code.SCHEDULING_NEEDED_MEMBER: "create that member or add a node that suits it, or lower its requests",
+    Code.SCHEDULING_NODES_CHOSEN: "check that the provisioner or the driver runs",
+    Code.SCHEDULING_PLUGIN: "change what the plugin objects to, or the scheduler's configuration",
+    Code.SCHEDULING_PORTS: "use another host port or none, or add nodes",
+    Code.SCHEDULING_PREEMPTION: _VICTIMS,
+    Code.SCHEDULING_RESOURCE_CLAIMS: "add devices that match its claims, or claim other devices",
+    Code.SCHEDULING_RESOURCES: _MORE_ROOM,
+    Code.SCHEDULING_ROOM: "change the job or the nodes, so that all its Pods fit",
+    Code.SCHEDULING_ROOM_KEPT: _IN_LOG,
+    Code.SCHEDULING_TAINTS: "find out why the nodes are tainted, or add nodes without that taint",
+    Code.SCHEDULING_TOPOLOGY: "add nodes where the topology constraint needs them, or loosen the constraint",
+    Code.SCHEDULING_VOLUMES: "give its Pods claims whose volumes they can use on a node with free capacity",
+    Code.SCHEDULING_WOULD_NOT_BIND: (
+        "change its claims, or let ganger read what it lacks; or use kube-scheduler"
+    ),
 }
 
-_OTHER_STAGE_ACTS: Final = {"controller.notResumed": Stage.QUEUE, "scheduling.roomKept": Stage.CONTROLLER}
+_OTHER_STAGE_ACTS: Final = {
+    Code.CONTROLLER_NOT_RESUMED: Stage.QUEUE,
+    Code.SCHEDULING_ROOM_KEPT: Stage.CONTROLLER,
+}
 """The stage whose program has to act, if it is not that of the code."""
 
 _WITHOUT_LOG: Final[Mapping[Stage, str]] = {
@@ -80,7 +88,7 @@ def step_for(case: Case, finding: Finding) -> Remedy:
     when = unless_settled(case, finding.said) if finding.status is Effect.WAITS else ""
     if text := STEPS.get(finding.code):
         return Remedy(
-            kind="nextStep", phrase=(when + text if finding.code == "scheduling.nodesChosen" else text,)
+            kind="nextStep", phrase=(when + text if finding.code == Code.SCHEDULING_NODES_CHOSEN else text,)
         )
     if stage := _OTHER_STAGE_ACTS.get(finding.code):
         return checking_program(case, program_of(case, stage), when)
@@ -96,7 +104,7 @@ def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
             if forbidden_resources(case.state)
             else "ask again with the objects that were not read"
         )
-    elif doubt.code in ("controller.managedElsewhere", "queue.sentElsewhere"):
+    elif doubt.code in (Code.CONTROLLER_MANAGED_ELSEWHERE, Code.QUEUE_SENT_ELSEWHERE):
         text = "if the job was sent to another cluster, ask there; else check that its controller runs"
     else:
         return _where_to_look(case, doubt)

@@ -5,13 +5,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
+from ganger.domain.findings.codes import BEHIND_CODES, Code
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import is_about_job, planned
 from ganger.why.checks.awaited.ending_jobs import fits_when_jobs_end, lasting_cause, may_only_wait
 from ganger.why.checks.runner import findings_of
-from ganger.why.checks.scheduling.withheld_preemption import PAUSED
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.trial.deadlines import interrupted_by
 from ganger.why.trial.setbacks import relies_on_healing
@@ -78,8 +78,8 @@ def left_in(after: Case, before: Sequence[Finding]) -> list[Finding]:
     ):
         left = [each for each in left if each.code not in BEHIND_CODES]
     if after.job.missing:
-        return [each for each in left if each.code != "scheduling.minimum"]
-    return [*(each for each in before if each.code == "controller.circle"), *left]
+        return [each for each in left if each.code != Code.SCHEDULING_MINIMUM]
+    return [*(each for each in before if each.code == Code.CONTROLLER_CIRCLE), *left]
 
 
 def judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
@@ -87,7 +87,7 @@ def judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
 
     No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
     """
-    blocking = [each for each in left if each.needs_change or each.code == PAUSED]
+    blocking = [each for each in left if each.needs_change or each.code == Code.SCHEDULING_PREEMPTION_PAUSED]
     remains = next((each.summary for each in blocking if each.stage is not Stage.STARTUP), ())
     return replace(remedy, proved=not (blocking or any(map(doubts_placement, left))), remains=remains)
 
@@ -95,7 +95,7 @@ def judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
 def doubts_placement(finding: Finding) -> bool:
     """Whether `finding` says that ganger cannot tell if the Pods get nodes."""
     is_unknown = finding.status is Effect.UNKNOWN and not finding.is_about_unread
-    return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == "queue.notJudged")
+    return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == Code.QUEUE_NOT_JUDGED)
 
 
 def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:

@@ -10,9 +10,8 @@ from typing import Final, NamedTuple, Protocol
 from msgspec.structs import replace
 
 from ganger.domain.errors import PluginError
+from ganger.domain.findings.codes import BEFORE_NODES_CODES, QUOTA_CODES, Code
 from ganger.domain.findings.finding import (
-    BEFORE_NODES_CODES,
-    QUOTA_CODES,
     WAIT_FOR_JOBS,
     WAIT_FOR_RETRY,
     Effect,
@@ -29,7 +28,11 @@ from ganger.why.remedies.judging import cannot_start, tested, through_other_stag
 from ganger.why.remedies.other_schedulers import drops_unjudged, within_its_queue
 from ganger.why.remedies.side_effects import with_side_effects
 
-_NOT_BY_ROOM: Final = ("scheduling.wouldNotBind", "scheduling.neededMember", "scheduling.memberStuck")
+_NOT_BY_ROOM: Final = (
+    Code.SCHEDULING_WOULD_NOT_BIND,
+    Code.SCHEDULING_NEEDED_MEMBER,
+    Code.SCHEDULING_MEMBER_STUCK,
+)
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
 
 _QUEUES: Final = ("ClusterQueue", "Queue", "ResourceQuota")
@@ -149,7 +152,7 @@ class _RemedyTests:
 
     def _waits_for_stuck_member(self) -> bool:
         """A Trial would make the replacement for which its controller may wait."""
-        is_stuck = any(each.code == "scheduling.memberStuck" for each in self._findings)
+        is_stuck = any(each.code == Code.SCHEDULING_MEMBER_STUCK for each in self._findings)
         return is_stuck and bool(self._case.job.missing)
 
     def _with_quota_and_nodes(self, findings: list[Finding]) -> list[Finding]:
@@ -265,7 +268,7 @@ def _without_proof(finding: Finding) -> Finding:
 
 
 def _is_for_search(finding: Finding) -> bool:
-    if (finding.code, finding.status) == ("scheduling.minimum", Effect.WOULD_BLOCK):
+    if (finding.code, finding.status) == (Code.SCHEDULING_MINIMUM, Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
     if finding.code in _NOT_BY_ROOM:
         return False

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.harm import Harm, harm_of
@@ -118,11 +119,13 @@ def _after(case: Case, remedy: Remedy) -> Case | None:
 
 def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, line: Line) -> list[Ref]:
     """Return the jobs that can get the quota which `remedy` is meant to give to this job."""
-    if cause.code == "creation.quotaExceeded":  # it has no line: the controller that retries first gets it
+    if (
+        cause.code == Code.CREATION_QUOTA_EXCEEDED
+    ):  # it has no line: the controller that retries first gets it
         from ganger.why.checks.creation.quota_rivals import quota_rivals
 
         return case.once(quota_rivals)
-    if cause.code == "queue.overLimit":
+    if cause.code == Code.QUEUE_OVER_LIMIT:
         return [*line.ahead, *(line.behind if _is_gradual(remedy) else ())]
     queued, is_anew = queued_workload(after), _is_submitted_again(remedy)
     if queued is None or queued.queue is None or (queued.has_reservation and not is_anew):

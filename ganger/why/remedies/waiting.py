@@ -10,7 +10,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.finding import BEHIND_CODES, WAIT_FOR_JOBS, Finding, Remedy, Stage
+from ganger.domain.findings.codes import BEHIND_CODES
+from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec import UNSET
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
 from ganger.domain.findings.shown import shown_finding
@@ -90,7 +91,7 @@ def _unrefused_waits(
         cause = cause_in(findings)
         clauses.append(f"{waited}: {audience.text(cause.summary)}" if cause and cause.summary else waited)
         if (
-            code == "scheduling.gates"
+            code == Code.SCHEDULING_GATES
             and last.end
             and last.end.type == ev.PodUpdated.__name__
             and not last.is_last

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from itertools import zip_longest
 from typing import Final, NamedTuple, Protocol
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -178,7 +179,7 @@ class _StepMaker:
 
 
 _CAN_GATE: Final = (ev.PodAdded, ev.PodDeleted, ev.Updated)
-_GATES: Final = ("scheduling.minimum", "scheduling.gates", "scheduling.missingGroup")
+_GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING_MISSING_GROUP)
 """The events after which a refused gang may not be tried any more, and the causes for that."""
 
 

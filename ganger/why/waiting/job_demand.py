@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from ganger.domain.describing.contention import waiting_since
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.counts import total_of
@@ -74,7 +75,7 @@ def waits_since(case: Case, headline: Finding) -> int | None:
     times = [_stopped_at(case, pod) for pod in stopped if not runs_on_lost_node(case, pod)]
     if case.record is not None and (since := waiting_since(state, case.record)) is not None:
         times.append(since)
-    if headline.said is not None and headline.code != "startup.crashed":  # that quote is as old as its Pod
+    if headline.said is not None and headline.code != Code.STARTUP_CRASHED:  # that quote is as old as its Pod
         times.append(headline.said.since)
     manifest = job.parts[0].manifest if job.parts and not job.pods else None
     if manifest is not None and (created := manifest["metadata"].get("creationTimestamp")):

@@ -15,6 +15,7 @@ from ganger.domain.describing.queue_listing import (
     order_at,
     what_helps,
 )
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
@@ -108,8 +109,8 @@ def _waits_for(case: Case, gang: HeldGang) -> str:
     why = gang.said.message
     if first is not None:
         ours = Audience().text(joined(first.clauses, "; "))
-        if first.code == "queue.deactivated":
+        if first.code == Code.QUEUE_DEACTIVATED:
             return ours
-        is_known = first.remedies or first.code == "queue.quotaExceeded"
+        is_known = first.remedies or first.code == Code.QUEUE_QUOTA_EXCEEDED
         why = ours if is_known else why or ours
     return ": ".join(filter(None, (f"when {gang.system.lets_go}", why)))

@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Final
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.finding import BEFORE_NODES_CODES, Effect, Finding, Stage
+from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
+from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
@@ -33,9 +34,12 @@ if TYPE_CHECKING:
 
 _OF_TURNS: Final = frozenset(
     (
-        *(f"scheduling.{cause}" for cause in (*CauseKind, "room", "roomByPreemption", "heldForAnother")),
+        *(f"scheduling.{cause}" for cause in CauseKind),
+        Code.SCHEDULING_ROOM,
+        Code.SCHEDULING_ROOM_BY_PREEMPTION,
+        Code.SCHEDULING_HELD_FOR_ANOTHER,
         *BEFORE_NODES_CODES,
-        "queue.noReclaim",
+        Code.QUEUE_NO_RECLAIM,
     )
 )
 """The causes that pass when other jobs end or start. Other causes pass with time, such as a closed node."""

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ganger.domain.describing.contention import entity_waits_since
 from ganger.domain.describing.queue_listing import order_at
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.readable_amounts import scarce_first
@@ -46,7 +47,7 @@ def line_of(case: Case, cause: Finding) -> Line | None:
         )
     if (queued := queued_workload(case)) is not None and cause.stage is Stage.QUEUE:
         return case.once_for_all(lambda _: _in_kueue(queued), (_in_kueue, case.ref))
-    return in_gang_queue(case) if cause.code == "queue.overLimit" else None
+    return in_gang_queue(case) if cause.code == Code.QUEUE_OVER_LIMIT else None
 
 
 def own_job(case: Case) -> Ref:

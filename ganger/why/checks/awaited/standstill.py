@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec import structs
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Finding, Outlook, Remedy, Stage
@@ -34,7 +35,8 @@ _CLEANUP_US: Final = 60 * SECOND
 """The time that controllers get to clean up after a job."""
 _MOST_CHECKED: Final = 8
 """For one answer, the checks of all stages run on at most this many other jobs."""
-_CRASHES: Final = ("startup.crashed", "startup.initFailed")
+_DEADLOCKS: Final = (Code.SCHEDULING_DEADLOCK, Code.CREATION_DEADLOCK)
+_CRASHES: Final = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 _MANY_RESTARTS: Final = 6
 """The default backoffLimit of a Job. Up to here, a job that crashes may recover, or fail and so end."""
 
@@ -214,7 +216,7 @@ def _lasting_cause(case: Case) -> Finding | None:
     main = findings[0]
     match main.stage:
         case Stage.SCHEDULING:
-            is_proved = main.code == "scheduling.deadlock" or any(each.never for each in findings)
+            is_proved = main.code == Code.SCHEDULING_DEADLOCK or any(each.never for each in findings)
             lasts = is_proved and not any(answer.coming for _, answer in scale_up_answers(case))
         case Stage.STARTUP if main.code in _CRASHES:
             statuses = (trouble_of(case.state, pod) or {} for pod in case.job.bound)
@@ -224,7 +226,7 @@ def _lasting_cause(case: Case) -> Finding | None:
         case Stage.STARTUP:
             lasts = any(not runs(case, pod) for pod in case.job.bound)  # a Pod that has failed is replaced
         case Stage.CREATION:
-            lasts = main.said is not None or main.code == "creation.deadlock"
+            lasts = main.said is not None or main.code == Code.CREATION_DEADLOCK
         case _:
             lasts = main.stage is Stage.QUEUE
     return main if lasts and main.is_blocking and main.agrees is not False else None
@@ -241,7 +243,7 @@ def _cannot_start(case: Case, cause: Finding) -> Standstill:
         commands=(shlex.join(("ganger", "why", f"{ref.kind.lower()}/{ref.name}", "-n", ref.namespace)),),
         is_exact_repair=True,
     )
-    is_deadlock = cause.code.endswith(".deadlock") and ref.kind != "StatefulSet"  # it may be a service
+    is_deadlock = cause.code in _DEADLOCKS and ref.kind != "StatefulSet"  # it may be a service
     may_work = ref.kind == "CronJob" or (_has_running_pods(case) and not is_deadlock)
     deletion = None if may_work else _deleting_job(case, does_no_work=is_deadlock)
     if limit := _time_limit(case):

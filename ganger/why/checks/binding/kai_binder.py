@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
@@ -34,7 +35,7 @@ _FIND_BINDER: Final = kubectl("get", "pods", "-A", "-l", "app=binder")
 
 
 class KaiBinder(Check):
-    codes = ("binding.binderFailed", "binding.waitsForBinder")
+    codes = ("binding.binderFailed", Code.BINDING_WAITS_FOR_BINDER)
 
     def run(self, case: Case) -> list[Finding]:
         return case.once(_findings)

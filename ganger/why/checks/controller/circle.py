@@ -7,6 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.harm import USE_POLICY
@@ -25,7 +26,7 @@ _OF_GANGS: Final = ("minCount", "minAvailable", "minMember")
 
 
 class CircleCheck(Check):
-    codes = ("controller.circle",)
+    codes = (Code.CONTROLLER_CIRCLE,)
 
     def applies(self, case: Case) -> bool:
         return bool(case.job.missing and case.job.pending and case.job.groups)
@@ -78,7 +79,7 @@ def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> 
         )
     )
     return Finding(
-        code="controller.circle",
+        code=Code.CONTROLLER_CIRCLE,
         status=Effect.BLOCKS,
         summary=("its Pods wait for each other",),
         clauses=(

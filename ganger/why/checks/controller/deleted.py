@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ObjectGone
@@ -22,7 +23,7 @@ def deletion_of(case: Case) -> str | None:
 
 
 class DeletedCheck(Check):
-    codes = ("controller.deleted",)
+    codes = (Code.CONTROLLER_DELETED,)
 
     def applies(self, case: Case) -> bool:
         return bool(case.job.parts) and case.job.parts[0].ref == case.ref
@@ -30,7 +31,7 @@ class DeletedCheck(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (when := case.once(deletion_of)) is not None:
             yield Finding(
-                code="controller.deleted",
+                code=Code.CONTROLLER_DELETED,
                 status=Effect.BLOCKS,
                 summary=("it is deleted",),
                 clauses=((case.ref, f" was deleted at {when}"),),

@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
@@ -21,9 +22,9 @@ from ganger.why.trial.overdue_pods import is_overdue
 class EndedCheck(Check):
     codes = (
         "controller.finished",
-        "controller.failed",
-        "controller.childFailed",
-        "controller.deadlineExceeded",
+        Code.CONTROLLER_FAILED,
+        Code.CONTROLLER_CHILD_FAILED,
+        Code.CONTROLLER_DEADLINE_EXCEEDED,
         "controller.restarts",
     )
 
@@ -79,13 +80,13 @@ def _restarts(case: Case, part: JobPart) -> Finding:
         summary=("it restarts",),
         clauses=tuple(clauses),
         remedies=remedies,
-        results_from=("scheduling.memberStuck",) if stuck else (Stage.STARTUP,),
+        results_from=(Code.SCHEDULING_MEMBER_STUCK,) if stuck else (Stage.STARTUP,),
     )
 
 
 def _aborted(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
     return Finding(
-        code="controller.suspended",
+        code=Code.CONTROLLER_SUSPENDED,
         status=Effect.BLOCKS,
         summary=("it is aborted",),
         clauses=(
@@ -119,7 +120,7 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
     first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
     phrase = (f"{first} submit ", case.job.parts[0].ref, " again")
     return Finding(
-        code="controller.failed" if is_top else "controller.childFailed",
+        code=Code.CONTROLLER_FAILED if is_top else Code.CONTROLLER_CHILD_FAILED,
         status=Effect.BLOCKS,
         summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
         clauses=tuple(clauses),
@@ -138,7 +139,7 @@ def _past_deadline(case: Case, part: JobPart, facts: JobFacts, said: Quoted | No
         detail = (pod, " is deleted, and the last word about it was a warning")
         remedy = "remove the cause of that warning, and submit it again"
     return Finding(
-        code="controller.deadlineExceeded",
+        code=Code.CONTROLLER_DEADLINE_EXCEEDED,
         status=Effect.BLOCKS,
         summary=("it has failed, since its deadline is over" if said else "its deadline is over",),
         clauses=(

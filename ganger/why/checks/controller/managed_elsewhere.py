@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import needs_no_room
@@ -14,7 +15,7 @@ _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 
 
 class ManagedElsewhereCheck(Check):
-    codes = ("controller.managedElsewhere",)
+    codes = (Code.CONTROLLER_MANAGED_ELSEWHERE,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         managed = next(((part, facts.manager) for part, facts in going_parts(case) if facts.manager), None)
@@ -23,7 +24,7 @@ class ManagedElsewhereCheck(Check):
         part, manager = managed
         if runs_elsewhere(case):
             yield Finding(
-                code="controller.managedElsewhere",
+                code=Code.CONTROLLER_MANAGED_ELSEWHERE,
                 status=Effect.CLEARED,
                 summary=(f"{manager} manages it, and says that it runs",),
                 clauses=(("its Pods are not in this cluster",),),
@@ -31,7 +32,7 @@ class ManagedElsewhereCheck(Check):
             )
             return
         yield Finding(
-            code="controller.managedElsewhere",
+            code=Code.CONTROLLER_MANAGED_ELSEWHERE,
             status=Effect.UNKNOWN,
             summary=("another controller manages it",),
             clauses=(

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on, kubectl_set
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -33,9 +34,9 @@ _OF_THE_SPEC: Final = ("UnknownTimeZone", "UnparseableSchedule")
 class MissedRunsCheck(Check):
     codes = (
         "controller.missedRuns",
-        "controller.neverDue",
-        "controller.scheduleUnknown",
-        "controller.suspended",
+        Code.CONTROLLER_NEVER_DUE,
+        Code.CONTROLLER_SCHEDULE_UNKNOWN,
+        Code.CONTROLLER_SUSPENDED,
     )
 
     def applies(self, case: Case) -> bool:
@@ -66,7 +67,7 @@ def _missed(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
     if path := top.facts.suspended:
         resume = setting("resume", ("resume ", top.ref), top, path, old=True, new=False)
         found = _finding(summary, ("spec.suspend is true in ", top.ref), replace(resume, edits=()))
-        return replace(found, code="controller.suspended")
+        return replace(found, code=Code.CONTROLLER_SUSPENDED)
     if runs.deadline == 0:
         return _always_late(top, summary)
     if runs.active and top.manifest["spec"].get("concurrencyPolicy") == "Forbid":
@@ -150,7 +151,7 @@ def _never_due(top: JobPart) -> Finding:
     assert top.manifest is not None
     clause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
     change = Remedy(kind="changeSchedule", phrase=("correct the schedule of ", top.ref))
-    return replace(_finding("no run is ever due", clause, change), code="controller.neverDue")
+    return replace(_finding("no run is ever due", clause, change), code=Code.CONTROLLER_NEVER_DUE)
 
 
 def _unknown(case: Case, top: JobPart, problem: str) -> Finding:
@@ -158,7 +159,9 @@ def _unknown(case: Case, top: JobPart, problem: str) -> Finding:
         return _warned(top, "it will miss every run", said)
     look = look_at(top, "compare the time of its last run with its schedule")
     found = _finding("ganger cannot tell whether it misses runs", (problem,), look)
-    return replace(found, code="controller.scheduleUnknown", status=Effect.UNKNOWN, not_judged=("schedule",))
+    return replace(
+        found, code=Code.CONTROLLER_SCHEDULE_UNKNOWN, status=Effect.UNKNOWN, not_judged=("schedule",)
+    )
 
 
 CHECK = MissedRunsCheck()

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
@@ -13,7 +14,7 @@ from ganger.why.checks.controller.parts import top_facts
 
 
 class NoJobYetCheck(Check):
-    codes = ("controller.noJobYet",)
+    codes = (Code.CONTROLLER_NO_JOB_YET,)
 
     def applies(self, case: Case) -> bool:
         parts = case.job.parts
@@ -36,7 +37,7 @@ class NoJobYetCheck(Check):
         name, namespace = top.ref.name, top.ref.namespace
         command = kubectl("create", "job", f"{name}-now", f"--from=cronjob/{name}", namespace=namespace)
         yield Finding(
-            code="controller.noJobYet",
+            code=Code.CONTROLLER_NO_JOB_YET,
             status=Effect.WAITS,
             summary=("it has created no Job yet" if last is None else "it has no Job",),
             clauses=tuple(clauses),

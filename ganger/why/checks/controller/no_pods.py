@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
@@ -11,7 +12,7 @@ from ganger.why.checks.controller.parts import is_general, look_at
 
 
 class NoPodsCheck(Check):
-    codes = ("controller.noStatus", "controller.noPods")
+    codes = ("controller.noStatus", Code.CONTROLLER_NO_PODS)
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
@@ -39,7 +40,7 @@ class NoPodsCheck(Check):
             yield with_operator(case, found)
             return
         found = Finding(
-            code="controller.noPods",
+            code=Code.CONTROLLER_NO_PODS,
             status=Effect.UNKNOWN,
             summary=("all its Pods have ended" if case.job.pods else "it has no Pod",),
             clauses=(

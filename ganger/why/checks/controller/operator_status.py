@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
@@ -16,7 +17,7 @@ from ganger.why.checks.started import enough_run, runs
 
 
 class OperatorStatusCheck(Check):
-    codes = ("controller.waits", "controller.notReady", "controller.note")
+    codes = (Code.CONTROLLER_WAITS, Code.CONTROLLER_NOT_READY, "controller.note")
 
     def applies(self, case: Case) -> bool:
         """No controller writes a status on a copy of the cluster."""
@@ -63,7 +64,7 @@ def _waits(case: Case, word: OperatorStatus) -> Finding:
         summary = ("its controller reports a fault",)
         remedies = (look_at(case.job.parts[0], "remove the cause that the message names"),)
     return Finding(
-        code="controller.reportsFault" if word.is_fault else "controller.waits",
+        code="controller.reportsFault" if word.is_fault else Code.CONTROLLER_WAITS,
         status=Effect.BLOCKS if word.is_fault else Effect.WAITS,
         summary=summary,
         results_from=(Stage.CREATION,),
@@ -82,7 +83,7 @@ def _not_ready(case: Case, word: OperatorStatus) -> Finding:
     when = unless_settled(case, probe and probe[1], "if the probe goes on failing, ")
     remedy = Remedy(kind="fixProbe", phrase=(f"{when}correct the probe or the image",), commands=commands)
     return Finding(
-        code="controller.notReady",
+        code=Code.CONTROLLER_NOT_READY,
         status=Effect.WAITS,
         summary=("its Pods run, but it is not ready",),
         clauses=((word.meaning,), *(probe[:1] if probe else ())),

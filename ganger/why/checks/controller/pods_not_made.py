@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import number_of, of_its, so_many
@@ -28,7 +29,7 @@ from ganger.why.checks.progress import unless_settled
 
 
 class PodsNotMadeCheck(Check):
-    codes = ("controller.podsNotMade", "controller.notResumed", "controller.warns")
+    codes = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_NOT_RESUMED, Code.CONTROLLER_WARNS)
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
@@ -63,7 +64,7 @@ class PodsNotMadeCheck(Check):
         ):
             heed = replace(look_at(top, "remove the cause that the warning names"), kind="readWarning")
             yield Finding(
-                code="controller.warns",
+                code=Code.CONTROLLER_WARNS,
                 status=Effect.BLOCKS,
                 summary=summary,
                 clauses=(
@@ -86,7 +87,7 @@ class PodsNotMadeCheck(Check):
             why.append(probe[0])
             said = probe[1]
         found = Finding(
-            code="controller.podsNotMade",
+            code=Code.CONTROLLER_PODS_NOT_MADE,
             status=Effect.BLOCKS if delay is None else Effect.WAITS,
             summary=summary,
             clauses=(not_made, *why),
@@ -150,7 +151,7 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
             (f"save them with `{save}`",),
         ]
     return Finding(
-        code="controller.notResumed",
+        code=Code.CONTROLLER_NOT_RESUMED,
         status=Effect.WAITS,
         summary=("it waits for Kueue",),
         clauses=tuple(clauses),

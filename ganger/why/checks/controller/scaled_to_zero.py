@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.workloads.jobs.manifests import dotted
 from ganger.why.case.case import Case
@@ -12,7 +13,7 @@ from ganger.why.checks.controller.parts import setting, top_facts
 class ScaledToZeroCheck(Check):
     """A Job without parallelism has work left that it never does. A service with 0 replicas lacks nothing."""
 
-    codes = ("controller.scaledToZero",)
+    codes = (Code.CONTROLLER_SCALED_TO_ZERO,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         facts = top_facts(case)
@@ -20,7 +21,7 @@ class ScaledToZeroCheck(Check):
             return
         top, field = case.job.parts[0], dotted(facts.zero)
         yield Finding(
-            code="controller.scaledToZero",
+            code=Code.CONTROLLER_SCALED_TO_ZERO,
             status=Effect.BLOCKS if facts.zero[-1] == "parallelism" else Effect.CLEARED,
             topic=Topic.NOTE,
             summary=("it is scaled to zero",),

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.wording import number_of
@@ -18,7 +19,7 @@ from ganger.why.checks.progress import stalled_us
 
 
 class SuspendedCheck(Check):
-    codes = ("controller.suspended", "controller.childSuspended")
+    codes = (Code.CONTROLLER_SUSPENDED, "controller.childSuspended")
 
     def run(self, case: Case) -> Iterator[Finding]:
         going = list(going_parts(case))
@@ -48,7 +49,7 @@ class SuspendedCheck(Check):
         if is_queued:
             no_queue = [("Kueue has admitted ", case.job.parts[0].ref, ", and resumes only that object")]
         yield Finding(
-            code="controller.suspended" if is_top else "controller.childSuspended",
+            code=Code.CONTROLLER_SUSPENDED if is_top else "controller.childSuspended",
             status=Effect.BLOCKS,
             summary=("it is suspended",)
             if is_top

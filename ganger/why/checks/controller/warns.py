@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.creation.refusals import creation_refusal
@@ -15,7 +16,7 @@ from ganger.why.checks.started import enough_run
 class WarnsCheck(Check):
     """The warning may be harmless or over, so it comes after all causes that block the Pods."""
 
-    codes = ("controller.warns", "controller.note")
+    codes = (Code.CONTROLLER_WARNS, "controller.note")
 
     def applies(self, case: Case) -> bool:
         """No controller runs on a copy of the cluster."""
@@ -51,7 +52,7 @@ def _refused_later(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] |
 
 def _warns(said: Quoted, part: JobPart) -> Finding:
     return Finding(
-        code="controller.warns",
+        code=Code.CONTROLLER_WARNS,
         status=Effect.WAITS,
         summary=("its controller warns",),
         clauses=((part.ref, f" has the warning {said.reason}, which is newer than all its Pods"),),

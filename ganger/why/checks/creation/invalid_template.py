@@ -7,6 +7,7 @@ from typing import Any, Final
 from ganger.domain.admission.pods import pod_faults, set_defaults
 from ganger.domain.creation.containers import Json, containers_of, stated
 from ganger.domain.creation.defaults import defaults_of
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.quantities import milli
@@ -31,7 +32,7 @@ _JUDGED: Final = re.compile(
 
 
 class InvalidTemplate(TemplateCheck):
-    codes = ("creation.invalidTemplate",)
+    codes = (Code.CREATION_INVALID_TEMPLATE,)
     reads = (LIMIT_RANGE,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.creation.limit_ranges import BrokenBound, broken_bounds
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
@@ -23,7 +24,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class OutsideLimitRange(TemplateCheck):
-    codes = ("creation.limitRange",)
+    codes = (Code.CREATION_LIMIT_RANGE,)
     reads = (LIMIT_RANGE,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:

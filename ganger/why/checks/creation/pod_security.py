@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from ganger.domain.creation.pod_security import ENFORCE, violations
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
@@ -25,7 +26,7 @@ _SWITCHES: Final = ("hostNetwork", "hostPID", "hostIPC")
 
 
 class PodSecurity(TemplateCheck):
-    codes = ("creation.podSecurity",)
+    codes = (Code.CREATION_POD_SECURITY,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         refusal = self.refusal(case)

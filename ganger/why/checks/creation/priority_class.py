@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.admission.priority import SYSTEM_CLASSES
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
@@ -21,7 +22,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class PriorityClassMissing(TemplateCheck):
-    codes = ("creation.priorityClassMissing",)
+    codes = (Code.CREATION_PRIORITY_CLASS_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("priorityClassName")

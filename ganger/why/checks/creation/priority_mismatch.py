@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
@@ -20,7 +21,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class PriorityMismatch(TemplateCheck):
-    codes = ("creation.priorityMismatch",)
+    codes = (Code.CREATION_PRIORITY_MISMATCH,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("priorityClassName")

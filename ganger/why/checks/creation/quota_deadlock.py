@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import hard_of, needed_of, resource_of
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.readable_amounts import scarce_first
@@ -36,7 +37,7 @@ class _Share(NamedTuple):
 
 
 class QuotaDeadlock(CreationCheck):
-    codes = ("creation.deadlock",)
+    codes = (Code.CREATION_DEADLOCK,)
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:

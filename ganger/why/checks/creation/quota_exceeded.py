@@ -16,6 +16,7 @@ from ganger.domain.creation.quotas import (
     quota_amounts,
     resource_of,
 )
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
@@ -42,7 +43,6 @@ from ganger.why.checks.creation.template_check import (
 from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one
 from ganger.why.counterfactuals.trials import fewest_enough
 
-_CODE: Final = "creation.quotaExceeded"
 _OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
 
 
@@ -79,7 +79,7 @@ class _QuotaGap(NamedTuple):
 
 
 class QuotaExceeded(CreationCheck):
-    codes = (_CODE,)
+    codes = (Code.CREATION_QUOTA_EXCEEDED,)
     reads = (RESOURCE_QUOTA,)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -200,7 +200,12 @@ def _finding(
 
     counts_ended_pods = any(gap.name == POD_OBJECTS for gap in gaps)
     finding = refused(
-        case, _CODE, count, [Objection(tuple(clauses), (_raise(gaps),))], refusal, agrees=agrees
+        case,
+        Code.CREATION_QUOTA_EXCEEDED,
+        count,
+        [Objection(tuple(clauses), (_raise(gaps),))],
+        refusal,
+        agrees=agrees,
     )
     finding = replace(
         finding,
@@ -253,7 +258,7 @@ def _reported(case: Case, refusal: CreationRefusal) -> Finding:
     remedy = Remedy(
         kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
-    finding = refused(case, _CODE, None, [Objection(clauses, (remedy,))], refusal)
+    finding = refused(case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(clauses, (remedy,))], refusal)
     return replace(finding, is_used_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
 
 

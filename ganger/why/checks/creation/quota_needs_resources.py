@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from ganger.domain.creation.containers import containers_of
 from ganger.domain.creation.quotas import unspecified
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import named
 from ganger.domain.workloads.creation.missing_pods import MissingPods
@@ -24,7 +25,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class QuotaNeedsResources(TemplateCheck):
-    codes = ("creation.quotaNeedsResources",)
+    codes = (Code.CREATION_QUOTA_NEEDS_RESOURCES,)
     reads = (RESOURCE_QUOTA, LIMIT_RANGE)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.creation.missing_pods import MissingPods
@@ -20,7 +21,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class RuntimeClassMissing(TemplateCheck):
-    codes = ("creation.runtimeClassMissing",)
+    codes = (Code.CREATION_RUNTIME_CLASS_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("runtimeClassName")

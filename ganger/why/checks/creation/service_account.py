@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.findings.finding import Remedy
@@ -19,7 +20,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class ServiceAccountMissing(TemplateCheck):
-    codes = ("creation.serviceAccountMissing",)
+    codes = (Code.CREATION_SERVICE_ACCOUNT_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("serviceAccountName") or pods.spec.get("serviceAccount")

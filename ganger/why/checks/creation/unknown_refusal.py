@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
@@ -13,7 +14,7 @@ from ganger.why.checks.creation.template_check import (
 
 
 class UnknownRefusal(CreationCheck):
-    codes = ("creation.refused", "creation.notJudged")
+    codes = (Code.CREATION_REFUSED, "creation.notJudged")
 
     def run(self, case: Case) -> Iterator[Finding]:
         if refusal := self.refusal(case):

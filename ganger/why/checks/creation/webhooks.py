@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.workloads.creation.refusals import CreationRefusal
@@ -21,12 +22,12 @@ from ganger.why.checks.creation.template_check import (
 
 
 class RefusedByWebhook(CreationCheck):
-    codes = ("creation.webhookFailed", "creation.webhookDenied", "creation.policyDenied")
+    codes = (Code.CREATION_WEBHOOK_FAILED, Code.CREATION_WEBHOOK_DENIED, Code.CREATION_POLICY_DENIED)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (refusal := self.refusal(case)) is None:
             return
-        if refusal.code == "creation.policyDenied":
+        if refusal.code == Code.CREATION_POLICY_DENIED:
             policy = Ref("ValidatingAdmissionPolicy", "", refusal.name)
             objection = Objection(((policy, " denies them"),), (resubmit(case, "as the policy demands"),))
             yield refused(case, refusal.code, None, [objection], refusal)
@@ -63,7 +64,7 @@ def _objection(
     case: Case, refusal: CreationRefusal, configuration: Ref | None, webhook: dict[str, Any]
 ) -> Objection:
     where: tuple[Phrase, ...] = (("it belongs to ", configuration),) if configuration else ()
-    if refusal.code == "creation.webhookDenied":
+    if refusal.code == Code.CREATION_WEBHOOK_DENIED:
         clause = (f"the webhook {refusal.name} denies them",)
         return Objection((clause, *where), (resubmit(case, "as the webhook demands"),))
     repair: Phrase = (f"repair the server of the webhook {refusal.name}",)

@@ -12,6 +12,7 @@ from typing import ClassVar, Final
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
@@ -29,15 +30,13 @@ from ganger.why.checks.awaited.examined import MOST_EXAMINED, examined
 from ganger.why.checks.awaited.standstill import examines_others
 from ganger.why.checks.check import Check
 
-OVER_LIMIT: Final = "queue.overLimit"
-UNUSABLE: Final = "queue.unusable"
 UNREADABLE: Final = "queue.unreadable"
 
 
 class GangQueueCheck(Check):
     """What the checks of both systems share."""
 
-    codes: ClassVar[tuple[str, ...]] = (OVER_LIMIT, UNUSABLE, UNREADABLE)
+    codes: ClassVar[tuple[str, ...]] = (Code.QUEUE_OVER_LIMIT, Code.QUEUE_UNUSABLE, UNREADABLE)
     reader: ClassVar[GangQueueReader]
 
     def applies(self, case: Case) -> bool:
@@ -115,7 +114,7 @@ class GangQueueCheck(Check):
 
     def unusable(self, why: Phrase, remedy: Phrase, *commands: str) -> Finding:
         return Finding(
-            code=UNUSABLE,
+            code=Code.QUEUE_UNUSABLE,
             status=Effect.BLOCKS,
             summary=(f"{self.reader.system} keeps it waiting",),
             clauses=(why,),
@@ -148,7 +147,7 @@ class GangQueueCheck(Check):
                 )
                 remedies[:0] = self._without_abandoned(others, lacking)
             found = Finding(
-                code=OVER_LIMIT,
+                code=Code.QUEUE_OVER_LIMIT,
                 status=Effect.BLOCKS,
                 summary=(f"{self.reader.system} keeps it waiting",),
                 clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),

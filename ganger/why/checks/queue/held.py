@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
 from ganger.domain.workloads.foreign.adapter import Adapter
@@ -24,11 +25,11 @@ from ganger.why.checks.queue.by_objects import (
 
 class HeldByQueue(Check):
     codes = (
-        "queue.quotaExceeded",
-        "queue.deactivated",
+        Code.QUEUE_QUOTA_EXCEEDED,
+        Code.QUEUE_DEACTIVATED,
         "queue.notAdmitted",
-        "queue.notReleased",
-        "queue.notJudged",
+        Code.QUEUE_NOT_RELEASED,
+        Code.QUEUE_NOT_JUDGED,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -55,18 +56,22 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
         if (outside := _outside_of_slices(case, unit)) is not None:
             return outside
         released = f"it is admitted, but {name} has not released its Pods yet"
-        return _finding(unit, system, "notReleased", released, Effect.WAITS)
+        return _finding(unit, system, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
     if (
         group is not None
         and refusal is not None
         and (to_do := system.given_up(group.name, refusal.words.reason))
     ):
-        return _finding(unit, system, "deactivated", to_do)
+        return _finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
     if _blames_quota(unit):
         return _over_quota(unit, system)
     if unit.reported.waits_for_capacity:
         found = _finding(
-            unit, system, "notAdmitted", f"{name} found too little free capacity in the cluster", Effect.WAITS
+            unit,
+            system,
+            "queue.notAdmitted",
+            f"{name} found too little free capacity in the cluster",
+            Effect.WAITS,
         )
         return replace(
             found, clauses=(*found.clauses, *borrowed_by_other_queues(case)), is_used_by_others=True
@@ -74,10 +79,10 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     why = f"it goes on when {system.lets_go}" if _message(unit) else f"{name} has not said why"
     if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
-        return replace(_finding(unit, system, "notAdmitted", why), summary=("it has too few Pods",))
+        return replace(_finding(unit, system, "queue.notAdmitted", why), summary=("it has too few Pods",))
     if unit.is_fork and system.schedules and not _message(unit):
-        return _finding(unit, system, "notJudged", why, Effect.UNKNOWN)
-    return replace(_finding(unit, system, "notAdmitted", why), is_used_by_others=None)
+        return _finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
+    return replace(_finding(unit, system, "queue.notAdmitted", why), is_used_by_others=None)
 
 
 def _outside_of_slices(case: Case, unit: SchedulingUnit) -> Finding | None:
@@ -94,7 +99,7 @@ def _outside_of_slices(case: Case, unit: SchedulingUnit) -> Finding | None:
             name = f"pod set {pod_set.get('name', 'main')}"
             change = f"make the number of Pods in {name} a multiple of kueue.x-k8s.io/podset-slice-size"
             return Finding(
-                code="queue.notReleased",
+                code=Code.QUEUE_NOT_RELEASED,
                 status=Effect.BLOCKS,
                 summary=("Kueue has admitted it, but does not release all its Pods",),
                 clauses=(
@@ -119,14 +124,16 @@ def _quota_or_cluster(unit: SchedulingUnit, system: Adapter) -> Finding:
     """The Queues do not explain Volcano's message. So no test shows whether a change lifts it."""
     found = _over_quota(unit, system)
     if unit.is_fork:
-        return replace(found, code="queue.notJudged", status=Effect.UNKNOWN)
+        return replace(found, code=Code.QUEUE_NOT_JUDGED, status=Effect.UNKNOWN)
     return replace(
         found, clauses=(*found.clauses, ("it also says so if the cluster is too small or too full",))
     )
 
 
 def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:
-    found = _finding(unit, system, "quotaExceeded", f"{system.system} says that its queue lacks quota")
+    found = _finding(
+        unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
+    )
     if not (lacking := missing_quota(_message(unit))):
         return replace(found, is_used_by_others=True)
     return replace(
@@ -139,10 +146,10 @@ def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:
 
 
 def _finding(
-    unit: SchedulingUnit, system: Adapter, cause: str, why: str, status: Effect = Effect.BLOCKS
+    unit: SchedulingUnit, system: Adapter, code: str, why: str, status: Effect = Effect.BLOCKS
 ) -> Finding:
     return Finding(
-        code=f"queue.{cause}",
+        code=code,
         status=status,
         summary=(f"{system.system} keeps it waiting",),
         clauses=((why,),),

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
@@ -10,11 +11,11 @@ from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import Standing
 from ganger.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
-from ganger.why.checks.queue.kai_reclaim import NO_RECLAIM, Reclaim
+from ganger.why.checks.queue.kai_reclaim import Reclaim
 
 
 class KaiQueueCheck(GangQueueCheck):
-    codes = (*GangQueueCheck.codes, NO_RECLAIM)
+    codes = (*GangQueueCheck.codes, Code.QUEUE_NO_RECLAIM)
     reader = KAI_QUEUES
     reads = (KAI_QUEUES.queue_kind,)
 

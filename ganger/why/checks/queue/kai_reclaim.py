@@ -4,10 +4,10 @@ import dataclasses
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
-from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
@@ -26,8 +26,6 @@ from ganger.why.case.case import Case
 from ganger.why.case.job_size import fewer_pods
 from ganger.why.checks.queue.gang_queues import amount_text, queue_ref, raise_for_all, raise_of
 from ganger.why.checks.scheduling.free_room import FreeRoom
-
-NO_RECLAIM: Final = "queue.noReclaim"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -96,7 +94,7 @@ class Reclaim:
         shapes = tuple(case.state.pods[key].spec.shape for key in gang.needed)
         alike = (gang.queue, gang.priority, gang.delayed_until, shapes, *gang.step.items())
         stamp = (case.state.position, case.now)
-        return case.state.remembered((NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
+        return case.state.remembered((Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
 
     def _findings(self) -> Iterator[Finding]:
         """None if room is not the matter, or if the end of all preemptible jobs would not make it."""
@@ -229,7 +227,7 @@ def _jobs(victims: Iterable[Victim]) -> Phrase:
 
 def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:
     return Finding(
-        code=NO_RECLAIM,
+        code=Code.QUEUE_NO_RECLAIM,
         status=Effect.BLOCKS,
         summary=(f"KAI may not reclaim resources for it {when}".strip(),),
         clauses=tuple(clauses),
@@ -240,4 +238,4 @@ def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> F
 
 def _unknown(why: Phrase) -> Finding:
     summary = ("cannot tell whether KAI will reclaim resources for it",)
-    return Finding(code=NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))
+    return Finding(code=Code.QUEUE_NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec import structs
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
@@ -37,7 +38,7 @@ _OF_DAEMON_SET: Final = "pod-template-generation"
 
 
 class Deadlock(Check):
-    codes = ("scheduling.deadlock",)
+    codes = (Code.SCHEDULING_DEADLOCK,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         job = case.job

@@ -5,7 +5,7 @@ Its affinity names a hash that its user has never seen.
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.state.objects import Pod
@@ -45,7 +45,7 @@ def with_domains(case: Case, pod: Pod, finding: Finding) -> Finding:
             excludes = other.key.startswith(f"{case.ref.namespace}/")
         if excludes:
             holders.setdefault(domain, other)
-    if finding.code != f"scheduling.{CauseKind.AFFINITY}" or len(holders) < len(set(domain_of.values())):
+    if finding.code != Code.SCHEDULING_AFFINITY or len(holders) < len(set(domain_of.values())):
         return finding
     taken = few_of((Ref.of(holders[domain].subject),) for domain in sorted(holders))
     more = Remedy(kind="addNodes", phrase=(f"add nodes with a new value of the label {rule.topology}",))

@@ -7,6 +7,7 @@ from ganger.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, 
 from ganger.advising.unread_kinds import about_unread, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.domain.kube.wording import named
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_refused
@@ -26,11 +27,11 @@ from ganger.why.checks.scheduling.placement_words import its_pods
 class FitsOrNotJudged(Check):
     codes = (
         "scheduling.fitsNow",
-        "scheduling.fits",
-        "scheduling.nodesChosen",
-        "scheduling.notJudged",
-        "scheduling.neededMember",
-        "scheduling.error",
+        Code.SCHEDULING_FITS,
+        Code.SCHEDULING_NODES_CHOSEN,
+        Code.SCHEDULING_NOT_JUDGED,
+        Code.SCHEDULING_NEEDED_MEMBER,
+        Code.SCHEDULING_ERROR,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -52,7 +53,7 @@ class FitsOrNotJudged(Check):
 
 def _lacks_needed_member(unit: SchedulingUnit) -> Finding:
     return Finding(
-        code="scheduling.neededMember",
+        code=Code.SCHEDULING_NEEDED_MEMBER,
         status=Effect.BLOCKS,
         summary=("a member that belongs to its minimum is missing or does not fit",),
         clauses=(
@@ -70,7 +71,8 @@ def _fits(case: Case, unit: SchedulingUnit) -> Finding:
     room, number, agrees = unit.dry_run.opinion.room, len(case.job.pending), unit.dry_run.agrees
     if len(unit.pods) == 1 < number and (places := unit.dry_run.opinion.decision.bindings):
         room = f"the first Pod fits on {places[0].node}"
-    code, summary, clauses = "fits", its_pods(case, number, "is not bound yet", "are not bound yet"), [room]
+    code, clauses = Code.SCHEDULING_FITS, [room]
+    summary = its_pods(case, number, "is not bound yet", "are not bound yet")
     if (
         (said := unit.reported.said)
         and said.reason == SCHEDULER_ERROR
@@ -78,17 +80,15 @@ def _fits(case: Case, unit: SchedulingUnit) -> Finding:
     ):
         return _scheduler_fails(case, said, room)
     if awaited := unit.dry_run.opinion.awaited:
-        code, clauses, agrees = "nodesChosen", [f"{room}, but {awaited}"], agrees or None
+        code, clauses, agrees = Code.SCHEDULING_NODES_CHOSEN, [f"{room}, but {awaited}"], agrees or None
     elif (doubt := _doubt_of_room(unit, room)) is not None:
         return _cannot_tell(case, unit, doubt, agrees=None if unit.dry_run.unread_fields else agrees or None)
     elif unit.dry_run.refused_then:
-        code, summary = (
-            "fitsNow",
-            its_pods(case, number, "was refused, but fits now", "were refused, but fit now"),
-        )
+        code = "scheduling.fitsNow"
+        summary = its_pods(case, number, "was refused, but fits now", "were refused, but fit now")
         clauses = [f"{FITS_NOW}: {room}", f"{unit.scheduler} has not tried it since"]
     return Finding(
-        code=f"scheduling.{code}",
+        code=code,
         status=Effect.WAITS,
         summary=summary,
         clauses=tuple((each,) for each in clauses),
@@ -105,7 +105,7 @@ def _scheduler_fails(case: Case, said: Quoted, room: str) -> Finding:
     """Return the finding for an error of the scheduler. It tries again, so a new error may pass."""
     log = reading_program_log(case, program_of(case, Stage.SCHEDULING), unless_settled(case, said))
     return Finding(
-        code="scheduling.error",
+        code=Code.SCHEDULING_ERROR,
         status=Effect.BLOCKS if stalled_us(case, said) else Effect.WAITS,
         summary=its_pods(case, len(case.job.pending), "cannot be scheduled", "cannot be scheduled"),
         clauses=(("its scheduler runs, but its attempt ends with an error",), (f"there is room: {room}",)),
@@ -155,14 +155,14 @@ def _cannot_tell(case: Case, unit: SchedulingUnit, doubt: Doubt, *, agrees: bool
     pods = its_pods(case, len(case.job.pending), "has no node", "have no node")
     is_untried = unit.reported.refusal is None and unit.standing is Standing.FITS
     return Finding(
-        code="scheduling.notJudged",
+        code=Code.SCHEDULING_NOT_JUDGED,
         status=Effect.UNKNOWN,
         summary=(*pods, " yet" if is_untried else ", and ganger cannot tell why"),
         clauses=((doubt.text,),),
         said=unit.reported.said,
         agrees=agrees,
         not_judged=doubt.names,
-        repeats=("scheduling.gpuMemory", *(["scheduling.noScheduler"] if is_untried else [])),
+        repeats=("scheduling.gpuMemory", *([Code.SCHEDULING_NO_SCHEDULER] if is_untried else [])),
     )
 
 

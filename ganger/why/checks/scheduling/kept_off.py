@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 
 from ganger.domain.describing.avoided_nodes import avoided_nodes, leave_out_avoided
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import duration
@@ -38,7 +39,7 @@ _MANY = 2**31
 
 
 class KeptOff(Check):
-    codes = ("scheduling.heldForAnother",)
+    codes = (Code.SCHEDULING_HELD_FOR_ANOTHER,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if not (taken := case.once(_taken)):

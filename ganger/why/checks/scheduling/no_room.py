@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind, VerdictKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
@@ -35,8 +36,8 @@ _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseK
 class NoRoom(Check):
     codes = (
         *(f"scheduling.{kind}" for kind in CauseKind if kind not in _OF_GATES),
-        "scheduling.error",
-        "scheduling.preemption",
+        Code.SCHEDULING_ERROR,
+        Code.SCHEDULING_PREEMPTION,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -52,14 +53,15 @@ class NoRoom(Check):
         told, number = unit.analysis, _refused_pods(case, unit)
         if told.cause is not None and told.cause.resource in unit.reported.left_to_extender:
             return  # the check `fits` says that this is not known
-        code, status = str(CauseKind.PLUGIN if told.cause is None else told.cause.kind), Effect.BLOCKS
+        code = Code.SCHEDULING_PLUGIN if told.cause is None else f"scheduling.{told.cause.kind}"
+        status = Effect.BLOCKS
         summary, clauses = its_pods(case, number, "does not fit", "do not fit"), cause_clauses(told)
         victims = () if told.preemption is None else told.preemption.victims
         if told.verdict is VerdictKind.SCHEDULER_ERROR:
-            code = "error" if code == CauseKind.PLUGIN else code
+            code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
             summary = its_pods(case, number, "cannot be scheduled", "cannot be scheduled")
         elif _preempts(unit):
-            code, status = "preemption", Effect.WAITS
+            code, status = Code.SCHEDULING_PREEMPTION, Effect.WAITS
             summary = its_pods(case, number, "waits for a preemption", "wait for a preemption")
             which = " of lower priority" if _are_lower(unit, victims) else ""
             lower = f"it fits after evicting {so_many(len(victims), 'Pod')}{which}"
@@ -71,7 +73,7 @@ class NoRoom(Check):
         if never and (too_large := too_large_for_domains(case.state, unit.pods, unit.group)):
             clauses = (too_large, *clauses)
         found = Finding(
-            code=f"scheduling.{code}",
+            code=code,
             status=status,
             summary=summary,
             clauses=clauses,

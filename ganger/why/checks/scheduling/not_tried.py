@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.next_try import missing_below, next_step_of
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import named
@@ -23,10 +24,10 @@ from ganger.why.checks.scheduling.placement_words import creating_absent, its_po
 
 class NotTried(Check):
     codes = (
-        "scheduling.gates",
-        "scheduling.minimum",
-        "scheduling.missingGroup",
-        "scheduling.missingClaim",
+        Code.SCHEDULING_GATES,
+        Code.SCHEDULING_MINIMUM,
+        Code.SCHEDULING_MISSING_GROUP,
+        Code.SCHEDULING_MISSING_CLAIM,
         "scheduling.refusedTopology",
         "scheduling.inLine",
     )
@@ -51,7 +52,7 @@ class NotTried(Check):
             quorum = None if is_empty else unit.logged.quorum
             if quorum is not None and quorum.created and missing_below(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
-                found = _finding(unit, "minimum", ("it has too few Pods",), (exist,))
+                found = _finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (exist,))
                 yield replace(found, status=Effect.WOULD_BLOCK, repeats=("queue.notAdmitted",))
 
 
@@ -61,7 +62,7 @@ def _without_pods(case: Case, unit: SchedulingUnit) -> Iterator[Finding]:
         return
     if is_admitted(case):
         why = "Kueue has admitted it, but no job was found that owns this Workload and would create its Pods"
-    yield _finding(unit, "minimum", ("it has no Pods",), (why,))
+    yield _finding(unit, Code.SCHEDULING_MINIMUM, ("it has no Pods",), (why,))
 
 
 def _gated(case: Case, unit: SchedulingUnit) -> Finding:
@@ -69,35 +70,41 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
     assert entity is not None, "what is gated is in the queue"
     if not unit.is_logged and not unit.reported.has_own_gates and unit.reported.claim_gate is not None:
         lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
-        return _finding(unit, "missingClaim", lacks, (unit.reported.claim_gate.text,))
+        return _finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, (unit.reported.claim_gate.text,))
     stands = next_step_of(case.state, entity, case.now)
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         if entity.gate.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
-            found = _finding(unit, "refusedTopology", ("ganger cannot honour its topology",), (stands,))
+            found = _finding(
+                unit, "scheduling.refusedTopology", ("ganger cannot honour its topology",), (stands,)
+            )
             instead = (
                 "require one node label for the whole gang, or make the topology a preferred or soft one"
             )
             return replace(found, remedies=advice("fixTopology", instead))
         if entity.gate.plugin == OWN_PLUGIN:
-            found = _finding(unit, "minimum", ("its minimum cannot be read",), (stands,))
+            found = _finding(unit, Code.SCHEDULING_MINIMUM, ("its minimum cannot be read",), (stands,))
             return replace(
                 found, remedies=advice("fixMinimum", "correct it in the Pods and in their template")
             )
         unread = ", or it is not among the objects that were read" if case.state.others_decide else ""
-        return _finding(unit, "missingGroup", ("a group of it is missing",), (f"{stands}{unread}",))
+        return _finding(
+            unit, Code.SCHEDULING_MISSING_GROUP, ("a group of it is missing",), (f"{stands}{unread}",)
+        )
     if gates := sorted({gate for pod in unit.pods for gate in pod.spec.gates}):
         gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
         summary = its_pods(case, gated or waiting, "has scheduling gates", "have scheduling gates")
         whole = () if entity.is_pod else ((stands,),)
-        found = _finding(unit, "gates", summary, *whole, (f"nothing has removed {named(gates)}",))
+        found = _finding(
+            unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {named(gates)}",)
+        )
         return replace(found, is_used_by_others=None)
     cause = unit.logged.cause
     below = () if cause is None else ((f"{cause.path[-1].rpartition('/')[2]}: ", *cause.phrase),)
     if (cause is not None and cause.kind is CauseKind.RESOURCE_CLAIMS) or entity.is_pod:
         lacks = its_pods(case, waiting, "lacks a claim", "lack a claim")
-        found = _finding(unit, "missingClaim", lacks, *(below or ((stands,),)))
+        found = _finding(unit, Code.SCHEDULING_MISSING_CLAIM, lacks, *(below or ((stands,),)))
         return replace(found, remedies=creating_absent(cause))
-    found = _finding(unit, "minimum", ("it has too few Pods",), (stands,), *below)
+    found = _finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (stands,), *below)
     return _with_sizes(case, unit, found)
 
 
@@ -123,12 +130,12 @@ def _with_sizes(case: Case, unit: SchedulingUnit, found: Finding) -> Finding:
     )
 
 
-def _finding(unit: SchedulingUnit, cause: str, summary: Phrase, *clauses: Phrase) -> Finding:
+def _finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase) -> Finding:
     """A scheduler that blames the nodes or a quota has tried it, so it has found another cause."""
     is_said = unit.reported.refusal is not None and not causes_in(unit.reported.messages)
     agrees = (unit.reported.holder is not None or unit.dry_run.refused_then) if is_said else None
     return Finding(
-        code=f"scheduling.{cause}",
+        code=code,
         status=Effect.BLOCKS,
         summary=summary,
         clauses=clauses,

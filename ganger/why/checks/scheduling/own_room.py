@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Listed, Phrase, Ref, few_of
 from ganger.domain.kube.ages import duration
@@ -36,7 +37,7 @@ from ganger.why.checks.scheduling.kept_off import (
 
 
 class OwnRoom(Check):
-    codes = ("scheduling.holdsNodes", "scheduling.roomKept", "scheduling.holdsLater")
+    codes = ("scheduling.holdsNodes", Code.SCHEDULING_ROOM_KEPT, "scheduling.holdsLater")
     tells_equal_jobs_apart = True
     only_waits = True
 
@@ -61,7 +62,7 @@ class OwnRoom(Check):
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
             why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
             yield _finding(
-                "roomKept",
+                Code.SCHEDULING_ROOM_KEPT,
                 "capacity is reserved for it",
                 (where,),
                 *why,
@@ -91,10 +92,12 @@ def _holds(case: Case, own: Reservation) -> Finding:
     left, needed = _in_the_way(case, own), so_many(len(own.nodes), "node")
     since = [] if own.held_since_us is None else [(f"the reservation began at {rfc3339(own.held_since_us)}",)]
     if not left:
-        return _finding("holdsNodes", f"it has reserved {needed}", (named(compressed(own.nodes)),), *since)
+        return _finding(
+            "scheduling.holdsNodes", f"it has reserved {needed}", (named(compressed(own.nodes)),), *since
+        )
     ready = len(own.nodes) - len(left)
     summary = f"it has reserved {needed}, " + (f"{ready} of them free" if ready else "still in use")
-    return _finding("holdsNodes", summary, *_left(case, left), *since)
+    return _finding("scheduling.holdsNodes", summary, *_left(case, left), *since)
 
 
 def _holds_later(case: Case) -> Iterator[Finding]:
@@ -104,13 +107,13 @@ def _holds_later(case: Case) -> Iterator[Finding]:
         return
     found = why_no_hold(case.state, entity, case.now, like=need.entity)
     if has_unlogged_holds(first) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
-        yield _finding("holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
+        yield _finding("scheduling.holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
     elif found is not None:
         clauses = list(_why_not(case, entity, found))
         if found.reason is NoHoldReason.NEVER_FITS and (lasting := first.once(_lasting_jobs)):
             owners = few_of((each,) for each in lasting)
             clauses = [("it needs the capacity of Pods that do not end by themselves: ", *owners)]
-        yield _finding("holdsLater", "no nodes are reserved for it", *clauses)
+        yield _finding("scheduling.holdsLater", "no nodes are reserved for it", *clauses)
 
 
 class _Need(NamedTuple):
@@ -176,15 +179,15 @@ def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
         yield (f"ganger can reserve nodes for it from {rfc3339(found.until_us)} at the earliest",)
 
 
-def _finding(cause: str, summary: str, *clauses: Phrase) -> Finding:
+def _finding(code: str, summary: str, *clauses: Phrase) -> Finding:
     return Finding(
-        code=f"scheduling.{cause}",
+        code=code,
         status=Effect.WAITS,
         summary=(summary,),
         clauses=clauses,
         results_from=("binding.failed", "binding.short"),
         is_used_by_others=True,
-        topic=Topic.NOTE if cause == "roomKept" else None,
+        topic=Topic.NOTE if code == Code.SCHEDULING_ROOM_KEPT else None,
     )
 
 

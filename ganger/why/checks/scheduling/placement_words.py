@@ -5,6 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
@@ -15,7 +16,7 @@ from ganger.why.case.case import Case
 from ganger.why.explaining.analysis import Analysis, RootCause
 
 _WHY_NONE_IS_FREE: Final = (
-    "scheduling.deadlock",
+    Code.SCHEDULING_DEADLOCK,
     "scheduling.devicesUnhealthy",
     "scheduling.devicePluginGone",
     "scheduling.resourceMisspelt",

@@ -10,6 +10,7 @@ from ganger.advising.unread_kinds import about_unread, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW
 from ganger.domain.describing.next_try import missing_below
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import so_many
@@ -29,12 +30,12 @@ from ganger.why.trial.unknown_room import shortage_in_all, why_unknown
 if TYPE_CHECKING:
     from ganger.domain.workloads.foreign.adapter import Adapter
 
-_WHY_NO_PODS: Final = ("creation.invalidTemplate", "creation.limitRange")
+_WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE)
 _LED: Final = "its leader and the Pods that follow it"
 
 
 class RoomAhead(Check):
-    codes = ("scheduling.room", "scheduling.roomByPreemption")
+    codes = (Code.SCHEDULING_ROOM, Code.SCHEDULING_ROOM_BY_PREEMPTION)
 
     def applies(self, case: Case) -> bool:
         """Among all jobs, not where an earlier stage has the cause: it needs a State of its own."""
@@ -192,7 +193,7 @@ def _room_for(opinion: Opinion) -> str:
 
 def _by_preemption(victims: int, then: str, status: Effect) -> Finding:
     return Finding(
-        code="scheduling.roomByPreemption",
+        code=Code.SCHEDULING_ROOM_BY_PREEMPTION,
         status=status,
         summary=("there is room only after a preemption",),
         clauses=((f"it would fit after evicting {so_many(victims, 'Pod')} of lower priority{then}",),),
@@ -208,7 +209,7 @@ def _cannot_tell(why: str, names: tuple[str, ...] = ()) -> Finding:
 
 def _room(status: Effect, summary: str, *clauses: Phrase) -> Finding:
     return Finding(
-        code="scheduling.room", status=status, summary=(summary,), clauses=clauses, is_used_by_others=True
+        code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses, is_used_by_others=True
     )
 
 

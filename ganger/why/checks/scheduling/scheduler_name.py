@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -35,7 +36,7 @@ _WITHOUT_OPERATOR: Final = ("v1", "apps/v1", "batch/v1")
 
 
 class UnservedScheduler(Check):
-    codes = ("scheduling.noScheduler",)
+    codes = (Code.SCHEDULING_NO_SCHEDULER,)
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.wording import number_of
@@ -13,7 +14,7 @@ from ganger.why.trial.overdue_pods import is_given_up, is_overdue
 
 
 class StuckMembers(Check):
-    codes = ("scheduling.memberStuck",)
+    codes = (Code.SCHEDULING_MEMBER_STUCK,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         state, job = case.state, case.job

@@ -1,9 +1,9 @@
 """The job has victims, but evicts none: its preemption is paused, or its binding would fail afterwards."""
 
 from collections.abc import Iterator
-from typing import Final
 
 from ganger.domain.describing.setbacks import end_of_pause, refusal_of_binding
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
@@ -11,12 +11,9 @@ from ganger.why.checks.check import Check
 from ganger.why.checks.pod_faults import advice
 from ganger.why.checks.scheduling.placement_words import cause_clauses
 
-PAUSED: Final = "scheduling.preemptionPaused"
-WOULD_NOT_BIND: Final = "scheduling.wouldNotBind"
-
 
 class WithheldPreemption(Check):
-    codes = (PAUSED, WOULD_NOT_BIND)
+    codes = (Code.SCHEDULING_PREEMPTION_PAUSED, Code.SCHEDULING_WOULD_NOT_BIND)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
@@ -25,7 +22,7 @@ class WithheldPreemption(Check):
             yield _paused(unit, until)
         elif (refusal := refusal_of_binding(case.once(_about_preemption))) is not None:
             yield Finding(
-                code=WOULD_NOT_BIND,
+                code=Code.SCHEDULING_WOULD_NOT_BIND,
                 status=Effect.BLOCKS,
                 summary=("it preempts nothing, because ganger could not bind it afterwards",),
                 clauses=((refusal,),),
@@ -62,7 +59,7 @@ def _paused(unit: SchedulingUnit, until: str) -> Finding:
     lacks = cause_clauses(unit.analysis)[:1] if unit.standing is Standing.REFUSED else ()
     look = "find out what takes the freed nodes; if it is another scheduler, keep its Pods off with a taint"
     return Finding(
-        code=PAUSED,
+        code=Code.SCHEDULING_PREEMPTION_PAUSED,
         status=Effect.WAITS,
         summary=(f"its preemption is paused until {until}",),
         clauses=(

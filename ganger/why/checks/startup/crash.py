@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect
 from ganger.domain.workloads.reporters import kubelet
@@ -14,7 +15,7 @@ _RESTARTED: Final = "it was restarted, and has not yet run longer than before th
 
 
 class CrashAtStart(StartupCheck):
-    codes = ("startup.crashed", "startup.initFailed")
+    codes = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if stuck.status.get("reason") or stuck.pod.disruption is not None:

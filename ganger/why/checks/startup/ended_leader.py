@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec import structs
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -21,7 +22,7 @@ _LEADERS: Final = ("chief", "driver", "head", "launcher", "leader", "master", "m
 
 
 class EndedLeader(Check):
-    codes = ("startup.leaderEnded", "startup.podsLeftOver")
+    codes = (Code.STARTUP_LEADER_ENDED, "startup.podsLeftOver")
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:

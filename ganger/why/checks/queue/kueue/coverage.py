@@ -37,7 +37,7 @@ class QueueCoverageCheck(Check):
             amounts = " and ".join(f"{readable(name, amount)} {name}" for name, amount in needs.items())
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
             remedies.append(regrouped("coverResource", phrase, queue.node, groups))
-        yield kueue_finding(queued, "resourceNotCovered", clauses, remedies)
+        yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
 
 
 def _defaults(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:

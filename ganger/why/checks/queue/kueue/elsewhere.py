@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import (
@@ -16,7 +17,7 @@ from ganger.why.checks.started import runs_elsewhere
 
 
 class WorkloadElsewhereCheck(Check):
-    codes = ("queue.finished", "queue.sentElsewhere")
+    codes = (Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE)
 
     def run(self, case: Case) -> Iterator[Finding]:
         workload, top = stored_workload(case), top_facts(case)
@@ -26,7 +27,7 @@ class WorkloadElsewhereCheck(Check):
             end = condition_of(workload, "Finished")
             when = f" at {end['lastTransitionTime']}" if "lastTransitionTime" in end else ""
             yield Finding(
-                code="queue.finished",
+                code=Code.QUEUE_FINISHED,
                 status=Effect.CLEARED if end.get("reason") == "Succeeded" else Effect.BLOCKS,
                 topic=Topic.FINISHED,
                 summary=("it has ended",),
@@ -34,7 +35,7 @@ class WorkloadElsewhereCheck(Check):
             )
         elif (cluster := worker_cluster(workload)) and top and top.operator_status and runs_elsewhere(case):
             yield Finding(
-                code="queue.sentElsewhere",
+                code=Code.QUEUE_SENT_ELSEWHERE,
                 status=Effect.CLEARED,
                 summary=(f"MultiKueue runs it in the cluster {cluster}",),
                 clauses=((top.operator_status.meaning,),),
@@ -42,7 +43,7 @@ class WorkloadElsewhereCheck(Check):
             )
         elif cluster:
             yield Finding(
-                code="queue.sentElsewhere",
+                code=Code.QUEUE_SENT_ELSEWHERE,
                 status=Effect.UNKNOWN,
                 summary=(f"MultiKueue has sent it to {cluster}: ask there",),
                 clauses=((f"its Pods are created in the cluster {cluster}, not in this one",),),

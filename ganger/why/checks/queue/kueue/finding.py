@@ -3,32 +3,33 @@
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _SUMMARIES: Final = {
-    "admissionCheck": "it waits for an admission check of Kueue",
-    "backoff": "Kueue has evicted it, and tries again later",
-    "behindAnother": "another job is ahead of it in Kueue",
-    "borrowingBlocked": "Kueue keeps the idle quota for another job",
-    "deactivated": "its Workload is deactivated",
-    "hasQuota": "Kueue has not admitted it yet",
-    "keptOut": "Kueue keeps it out of its queue",
-    "namespaceNotSelected": "its queue does not admit its namespace",
-    "noFlavor": "no flavor of its queue suits it",
-    "resourceNotCovered": "its queue does not cover a resource",
-    "objectMissing": "an object that Kueue needs is missing",
-    "preempts": "Kueue has to preempt for it first",
-    "quotaExceeded": "its queue lacks quota",
-    "stopped": "its queue is stopped",
-    "topology": "no topology domain has room for it",
+    Code.QUEUE_ADMISSION_CHECK: "it waits for an admission check of Kueue",
+    "queue.backoff": "Kueue has evicted it, and tries again later",
+    Code.QUEUE_BEHIND_ANOTHER: "another job is ahead of it in Kueue",
+    Code.QUEUE_BORROWING_BLOCKED: "Kueue keeps the idle quota for another job",
+    Code.QUEUE_DEACTIVATED: "its Workload is deactivated",
+    Code.QUEUE_HAS_QUOTA: "Kueue has not admitted it yet",
+    "queue.keptOut": "Kueue keeps it out of its queue",
+    "queue.namespaceNotSelected": "its queue does not admit its namespace",
+    Code.QUEUE_NO_FLAVOR: "no flavor of its queue suits it",
+    "queue.resourceNotCovered": "its queue does not cover a resource",
+    "queue.objectMissing": "an object that Kueue needs is missing",
+    Code.QUEUE_PREEMPTS: "Kueue has to preempt for it first",
+    Code.QUEUE_QUOTA_EXCEEDED: "its queue lacks quota",
+    "queue.stopped": "its queue is stopped",
+    Code.QUEUE_TOPOLOGY: "no topology domain has room for it",
 }
 
 
 def kueue_finding(
     queued: QueuedWorkload,
-    cause: str,
+    code: str,
     clauses: Sequence[Phrase],
     remedies: Iterable[Remedy] = (),
     status: Effect | None = None,
@@ -37,11 +38,11 @@ def kueue_finding(
 ) -> Finding:
     """It `agrees` if Kueue refuses it, too, and both or neither blame the quota."""
     said = queued.said
-    is_same = said is not None and ("insufficient" in said.message) == (cause == "quotaExceeded")
+    is_same = said is not None and ("insufficient" in said.message) == (code == Code.QUEUE_QUOTA_EXCEEDED)
     return Finding(
-        code=f"queue.{cause}",
+        code=code,
         status=status or Effect.BLOCKS,
-        summary=(_SUMMARIES[cause],),
+        summary=(_SUMMARIES[code],),
         clauses=tuple(clauses),
         said=said,
         agrees=is_same or None,

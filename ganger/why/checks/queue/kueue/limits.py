@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase, joined
 from ganger.domain.kube.ages import for_so_long
@@ -32,7 +33,7 @@ _UNWANTED: Final = ("nodeSelector", "nodeAffinity")
 
 
 class QueueLimitsCheck(Check):
-    codes = ("queue.quotaExceeded", "queue.noFlavor")
+    codes = (Code.QUEUE_QUOTA_EXCEEDED, Code.QUEUE_NO_FLAVOR)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (queued := queued_workload(case)) is None or (queue := queued.queue) is None:
@@ -63,7 +64,7 @@ class QueueLimitsCheck(Check):
         short_flavors = list(filter(None, map(shortages, failed)))
         found_short = kueue_finding(
             queued,
-            "quotaExceeded" if short_flavors else "noFlavor",
+            Code.QUEUE_QUOTA_EXCEEDED if short_flavors else Code.QUEUE_NO_FLAVOR,
             list(dict.fromkeys(clauses)) or [(f"no flavor of ClusterQueue {queue.name} serves it",)],
             remedies,
             is_used_by_others=any(

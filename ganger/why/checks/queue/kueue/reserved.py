@@ -4,6 +4,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.why.case.case import Case
@@ -14,7 +15,7 @@ from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
 class QueueReservedCheck(Check):
-    codes = ("queue.admissionCheck", "queue.preempts", "queue.hasQuota")
+    codes = (Code.QUEUE_ADMISSION_CHECK, Code.QUEUE_PREEMPTS, Code.QUEUE_HAS_QUOTA)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (queued := queued_workload(case)) is None:
@@ -26,7 +27,7 @@ class QueueReservedCheck(Check):
                     (f"AdmissionCheck {name} is {state}",) for name, state in pending.items()
                 ]
                 clauses.append(("Kueue has reserved its quota, and admits it when all checks are Ready",))
-                yield kueue_finding(queued, "admissionCheck", clauses, status=Effect.WAITS)
+                yield kueue_finding(queued, Code.QUEUE_ADMISSION_CHECK, clauses, status=Effect.WAITS)
         elif queued.admission.outcome in ("admitted", "preempts"):
             yield _passes(queued)
 
@@ -44,7 +45,7 @@ def _passes(queued: QueuedWorkload) -> Finding:
     ):
         clauses.append((f"it gets {given} of its {wanted} Pods",))
     clauses += ((f"AdmissionCheck {name} must then become Ready",) for name in found.checks)
-    code = "preempts" if found.victims else "hasQuota"
+    code = Code.QUEUE_PREEMPTS if found.victims else Code.QUEUE_HAS_QUOTA
     if not queued.is_waiting:
         return replace(
             kueue_finding(queued, code, clauses, status=Effect.CLEARED), summary=("Kueue would admit it",)

@@ -5,6 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
@@ -40,10 +41,10 @@ class QueueStopsCheck(Check):
         "queue.stopped",
         "queue.namespaceNotSelected",
         "queue.backoff",
-        "queue.admissionCheck",
-        "queue.deactivated",
+        Code.QUEUE_ADMISSION_CHECK,
+        Code.QUEUE_DEACTIVATED,
         "queue.keptOut",
-        "queue.notJudged",
+        Code.QUEUE_NOT_JUDGED,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -60,7 +61,7 @@ def _no_priority_class(queued: QueuedWorkload, name: str) -> Finding:
     classes = queued.priority_classes
     return kueue_finding(
         queued,
-        "objectMissing",
+        "queue.objectMissing",
         [(f"WorkloadPriorityClass {name} does not exist, so Kueue creates no Workload",)],
         [with_priority_class(queued, *each) for each in classes[:2]]
         or [Remedy(kind="createObject", phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
@@ -75,21 +76,23 @@ def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
             phrase = ("set spec.active of ", workload, " to true")
             remedy = setting("activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True))
             clause: Phrase = (Kueue().given_up(own.name, "Deactivated"),)
-            return kueue_finding(queued, "deactivated", [clause], [remedy])
+            return kueue_finding(queued, Code.QUEUE_DEACTIVATED, [clause], [remedy])
         case "keptOut":
             return _kept_out(queued, stop)
         case "backoff":
-            return kueue_finding(queued, "backoff", list(_backoff(queued)), status=Effect.WAITS)
+            return kueue_finding(queued, "queue.backoff", list(_backoff(queued)), status=Effect.WAITS)
         case "checkRefused":
             if stop.value == "Retry" and queued.case.forked_at is not None:  # so no change counts as tested
                 return _cannot_tell(queued, replace(stop, cause="notModelled"))
             status = Effect.WAITS if stop.value == "Retry" else None
-            found = kueue_finding(queued, "admissionCheck", [(ref, f" says {stop.value}")], status=status)
+            found = kueue_finding(
+                queued, Code.QUEUE_ADMISSION_CHECK, [(ref, f" says {stop.value}")], status=status
+            )
             said = queued.said_by_check(stop.name)
             return found if said is None else replace(found, said=said, agrees=None)
         case "checkInactive":
             return kueue_finding(
-                queued, "admissionCheck", [(ref, " is not active, so its queue admits nothing")]
+                queued, Code.QUEUE_ADMISSION_CHECK, [(ref, " is not active, so its queue admits nothing")]
             )
         case "held":
             phrase = ("set stopPolicy of ", ref, " to None")
@@ -97,7 +100,7 @@ def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
                 "resumeQueue", phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
             )
             clause = (ref, f" has stopPolicy {stop.value}")
-            return kueue_finding(queued, "stopped", [clause], [remedy, *other_queues(queued)])
+            return kueue_finding(queued, "queue.stopped", [clause], [remedy, *other_queues(queued)])
         case "namespaceNotSelected":
             return _not_selected(queued)
         case _ if stop.kind == WORKLOAD_PRIORITY_CLASS.kind.name:
@@ -116,7 +119,7 @@ def _kept_out(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         names = f": {stop.value}" if stop.field == ADMISSION_GATES else ""
         why = f"it has the annotation {ADMISSION_GATES}{names}"
         then = "find out why the controller that the annotation names has not removed it"
-    found = kueue_finding(queued, "keptOut", [(why,)], [Remedy(kind="liftHold", phrase=(then,))])
+    found = kueue_finding(queued, "queue.keptOut", [(why,)], [Remedy(kind="liftHold", phrase=(then,))])
     return replace(found, is_used_by_others=None)
 
 
@@ -140,7 +143,9 @@ def _not_selected(queued: QueuedWorkload) -> Finding:
         clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
         phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
         remedy = setting("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
-        return kueue_finding(queued, "namespaceNotSelected", [(clause,)], [remedy, *other_queues(queued)])
+        return kueue_finding(
+            queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *other_queues(queued)]
+        )
     labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
     unmet = tuple(each for each in queue.namespace_selector if not selects((each,), labels))
     has = ", ".join(
@@ -157,7 +162,7 @@ def _not_selected(queued: QueuedWorkload) -> Finding:
         remedy = Remedy(kind="selectNamespace", phrase=(phrase,), commands=(edit,))
     else:
         remedy = _labelling(namespace, {each.key: next(iter(each.values), "true") for each in unmet})
-    return kueue_finding(queued, "namespaceNotSelected", clauses, [remedy, *other_queues(queued)])
+    return kueue_finding(queued, "queue.namespaceNotSelected", clauses, [remedy, *other_queues(queued)])
 
 
 def _labelling(namespace: str, labels: dict[str, str]) -> Remedy:
@@ -188,7 +193,7 @@ def _missing(queued: QueuedWorkload, ref: Ref) -> Finding:
         create = Remedy(
             kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
         )
-    return kueue_finding(queued, "objectMissing", clauses, [*other_queues(queued), create])
+    return kueue_finding(queued, "queue.objectMissing", clauses, [*other_queues(queued), create])
 
 
 def _cannot_tell(queued: QueuedWorkload, stop: QueueStop) -> Finding:
@@ -201,7 +206,7 @@ def _cannot_tell(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         "cutOff": " shares its quota with so many jobs that ganger stopped before the turn of this one",
     }
     return Finding(
-        code="queue.notJudged",
+        code=Code.QUEUE_NOT_JUDGED,
         status=Effect.UNKNOWN,
         summary=("ganger cannot tell whether Kueue admits it",),
         clauses=((ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",),),

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
@@ -19,7 +20,7 @@ from ganger.why.checks.queue.kueue.finding import kueue_finding
 
 
 class QueueTopologyCheck(Check):
-    codes = ("queue.topology",)
+    codes = (Code.QUEUE_TOPOLOGY,)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (queued := queued_workload(case)) is None:
@@ -68,7 +69,7 @@ def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
         larger = f"add nodes to flavor {flavor} that suit its Pods, or make the job smaller"
         remedies.append(Remedy(kind="nextStep", phrase=(larger,)))
     clauses = [*_requirement(pods), (limit,), *closed]
-    return replace(kueue_finding(queued, "topology", clauses, remedies), never=True)
+    return replace(kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies), never=True)
 
 
 def _domains_if_empty(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
@@ -98,7 +99,7 @@ def _lacks_room(queued: QueuedWorkload) -> Finding:
     clauses = clauses or [("its pod sets do not fit together into the topology of their flavors",)]
     if queued.wants_remedies and (required := [each for each in sets.values() if each.required_topology]):
         remedies.append(_preferring(queued, required))
-    return kueue_finding(queued, "topology", clauses, remedies, is_used_by_others=True)
+    return kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies, is_used_by_others=True)
 
 
 def _requirement(pods: KueuePodSet) -> Iterator[Phrase]:

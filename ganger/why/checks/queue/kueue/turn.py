@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Phrase
 from ganger.why.case.case import Case
@@ -16,7 +17,7 @@ _NAMED = 3
 
 
 class QueueTurnCheck(Check):
-    codes = ("queue.behindAnother", "queue.borrowingBlocked")
+    codes = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (
@@ -33,7 +34,9 @@ class QueueTurnCheck(Check):
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
             remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
-            found = kueue_finding(queued, "behindAnother", clauses, remedies, is_used_by_others=passes)
+            found = kueue_finding(
+                queued, Code.QUEUE_BEHIND_ANOTHER, clauses, remedies, is_used_by_others=passes
+            )
             yield behind(case, found, queued.job_of(ahead))
         for key in queued.admission.blocked_by[:_NAMED]:
             head = queued.objects.workloads[key]
@@ -41,7 +44,7 @@ class QueueTurnCheck(Check):
             if queued.objects.cluster_queues[name].queueing_strategy != "StrictFIFO":
                 first = (queued.job_of(key), f" of ClusterQueue {name} comes first, and takes the quota")
                 yield kueue_finding(
-                    queued, "behindAnother", [first], other_queues(queued), is_used_by_others=True
+                    queued, Code.QUEUE_BEHIND_ANOTHER, [first], other_queues(queued), is_used_by_others=True
                 )
                 continue
             clauses = [
@@ -52,7 +55,9 @@ class QueueTurnCheck(Check):
                 policy(name, "queueingStrategy", "BestEffortFIFO"),
                 policy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
-            found = kueue_finding(queued, "borrowingBlocked", clauses, remedies, is_used_by_others=True)
+            found = kueue_finding(
+                queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies, is_used_by_others=True
+            )
             yield behind(case, found, queued.job_of(key))
 
 
