@@ -1,1 +1,1 @@
-"""The Alembic migrations of the store's tables."""
+"""The Alembic migrations of the store's tables. `versions/` has one file for each schema, in order."""

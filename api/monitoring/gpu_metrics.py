@@ -18,8 +18,8 @@ from prometheus_client.utils import floatToGoString
 from ganger.domain.gpus.cards import Gpus, as_number
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import CURRENT
+from ganger.report.projection import with_claims_divided
 from ganger.report.rows import JobRow, Period
-from ganger.report.shared_claims import with_claims_divided
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:

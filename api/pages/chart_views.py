@@ -17,8 +17,7 @@ from ganger.api.pages.timeline_chart import levels_of, resources_in
 from ganger.api.pages.words import CARDS, JOBS
 from ganger.domain.kube.resources import CPU
 from ganger.history.timeline import TimelineMoment
-from ganger.report.backlog_in_time import Level, cards_at, jobs_at
-from ganger.report.gpus_in_time import guessed_in, moments_with_gpus
+from ganger.report.gpus_in_time import Level, cards_at, guessed_in, jobs_at, moments_with_gpus
 from ganger.report.projection import Unfinished
 from ganger.report.rows import Projection
 

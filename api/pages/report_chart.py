@@ -13,8 +13,8 @@ from ganger.api.pages.words import short_time
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.timeline import round_step
+from ganger.report.gpus_in_time import series_of
 from ganger.report.rows import Projection
-from ganger.report.series import series_of
 
 _COLUMNS: Final = 200
 _NAMED: Final = 6

@@ -14,7 +14,7 @@ from ganger.history.holding import AttemptInTime
 from ganger.history.time_window import TimeWindow
 from ganger.history.timeline import ResourceInTime, TimelineMoment, round_step
 from ganger.history.times.moments import Moment
-from ganger.report.backlog_in_time import Level
+from ganger.report.gpus_in_time import Level
 
 HEIGHT: Final = 100
 """The height of the chart in its own units, which are percent. A column is one unit wide."""

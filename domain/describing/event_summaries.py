@@ -1,20 +1,19 @@
 """Describes an event in one line, for the history of one of its subjects."""
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 
 import msgspec
 from msgspec import UNSET
 
 from ganger.domain.describing.changed_fields import binding_fields
-from ganger.domain.describing.member_outcomes import shape_outcomes
-from ganger.domain.describing.not_watched import gap_sentence
 from ganger.domain.describing.setbacks import setback_told
 from ganger.domain.devices.allocations import allocation_of
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
+from ganger.domain.log.events import GapCause, GroupAttempted, GroupFinding, NotWatched
 from ganger.domain.state.stored_manifests import read_group, read_node, read_status
 
 OUTCOMES = {
@@ -268,3 +267,66 @@ def _compared(advice: ev.Advised) -> str:
     if advice.not_judged:
         return f" (not checked: {', '.join(advice.not_judged)})"
     return " (its scheduler decided otherwise)" if advice.agreement == ev.DIFFERS else ""
+
+
+# The sentence about a time in which a recorder did not watch its cluster.
+
+
+CAUSES: Final[Mapping[GapCause, str]] = {
+    "expired": "the API server no longer had the changes",
+    "forbidden": "the recorder was not allowed to",
+    "listing": "the first list was not complete",
+    "notServed": "the cluster no longer had this kind",
+    "paused": "the recorder was suspended or overloaded",
+    "restored": "the cluster was restored from a backup",
+    "silent": "the connection to the API server was silent",
+    "stopped": "the recorder did not run",
+    "store": "the store could not be written",
+    "unauthorized": "the recorder had no valid credentials",
+    "undiscovered": "the kind was new, and the recorder had not found it yet",
+    "unreachable": "the API server was not available",
+}
+
+_MOST_KINDS: Final = 3
+
+
+def gap_sentence(gap: NotWatched) -> str:
+    """What was not watched, when and why, and what that means for the log."""
+    kinds = sorted(gap.kinds, key=lambda kind: (kind != "pods", kind != "nodes", kind))
+    named = ", ".join(kinds)
+    if len(kinds) > _MOST_KINDS:
+        named = f"{kinds[0]}, {kinds[1]} and {len(kinds) - 2} more kinds"
+    since, cause = rfc3339(gap.since), CAUSES[gap.cause]
+    if gap.cause == "store" and gap.lost:  # an outage only delays changes
+        cause = "the store went back, as after a failover or a restore"
+    if gap.until is None:
+        return f"{named} have not been watched since {since}: {cause}"
+    changes = "only the result of their changes is known" if gap.lost else "their changes were recorded late"
+    return f"{named} were not watched from {since} to {rfc3339(gap.until)}: {cause}; {changes}"
+
+
+# What happened to the members of a group in a refused attempt.
+
+
+def shape_outcomes(findings: GroupAttempted, pod: str) -> str:
+    """What happened to the member with the key `pod` in a refused attempt of its group."""
+    for group in findings.groups:
+        fitted, untried = given_up(group)
+        if pod in fitted:
+            return "it fits, but its group was not scheduled"
+        if pod in untried:
+            return "it was not tried: its group could no longer reach its minimum"
+        if pod in group.untried and group.placed:
+            return "its group fits, but the parent group was not scheduled"
+    return "it does not fit on any node"
+
+
+def given_up(group: GroupFinding) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """The members of a refused `group` that fit, and those that were not tried, by key.
+
+    Both are empty if a group above was refused and only some of the members fit: the log does not say which.
+    If none remained, all were tried.
+    """
+    if group.fitted or not group.placed:
+        return group.fitted, group.untried if group.remaining else ()
+    return (group.untried, ()) if group.placed == len(group.untried) else ((), ())

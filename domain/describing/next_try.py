@@ -3,15 +3,14 @@ missing."""
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator
 
 from ganger.domain.describing.figures import EntityAhead, QueuePlace
 from ganger.domain.describing.queue_listing import order_at, waits_without_backoff, what_helps
-from ganger.domain.describing.uncounted_members import uncounted
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import number_of, pods_named, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
@@ -255,3 +254,25 @@ def _gates(pod: Pod) -> str:
     gates = pod.spec.gates
     which = number_of(len(gates), "gate", "gates")
     return f"scheduling {which} of Pod {pod.name}: {', '.join(gates)}"
+
+
+# Pods that refer to a group but do not count for its minimum, and why.
+
+
+def uncounted(state: State, group: Group) -> Iterator[str]:
+    """A sentence for each reason why Pods of a PodGroup do not count, or cannot be scheduled."""
+    members = state.members_of(group.key)
+    foreign = [state.pods[key] for key in members.foreign]
+    if foreign:
+        schedulers = sorted({pod.spec.scheduler for pod in foreign})
+        verbs = number_of(len(foreign), "uses", "use"), number_of(len(foreign), "does", "do")
+        scheduler = f"the scheduler {schedulers[0]}" if len(schedulers) == 1 else "other schedulers"
+        yield f"{pods_named(foreign)} {verbs[0]} {scheduler} and {verbs[1]} not count"
+    ended = [pod for pod in state.pods.values() if pod.group == group.key and pod.terminal]
+    if ended:
+        verbs = number_of(len(ended), "has", "have"), number_of(len(ended), "does", "do")
+        yield f"{pods_named(ended)} {verbs[0]} ended and {verbs[1]} not count"
+    leaving = [pod for key in members.pending if (pod := state.pods[key]).deletion is not None]
+    if leaving:
+        verb = number_of(len(leaving), "is", "are")
+        yield f"{pods_named(leaving)} {verb} being deleted and cannot be scheduled"

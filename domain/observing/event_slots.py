@@ -10,8 +10,14 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.kept.kept_objects import KeptEvent, Reference
 from ganger.domain.workloads.kept.observed_manifests import check_name, digest_of
-from ganger.domain.workloads.read_kinds.event_reasons import OF_AUTOSCALERS, SUCCESSES, is_eviction
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, SLOTS, slot_key
+from ganger.domain.workloads.read_kinds.events import (
+    KUBE_EVENT,
+    OF_AUTOSCALERS,
+    SLOTS,
+    SUCCESSES,
+    is_eviction,
+    slot_key,
+)
 from ganger.domain.workloads.read_kinds.keeping import bounded, kept_text
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
 from ganger.domain.workloads.reporters.karpenter import CLAIM_EVENTS, is_failed_launch

@@ -44,13 +44,11 @@ from ganger.domain.log.events import (
     Wait,
 )
 from ganger.domain.observing.event_slots import is_kept
-from ganger.domain.observing.extra_resources import with_extra_resources
 from ganger.domain.observing.gangs.observed_gangs import ObservedGang, ObservedGangs
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.known_objects import Known, KnownObjects
-from ganger.domain.observing.observed_pods import EncodedPod, status_of
+from ganger.domain.observing.observed_pods import EncodedPod, new_times, status_of, with_extra_resources
 from ganger.domain.observing.observed_waits import ObservedWaits
-from ganger.domain.observing.pod_times import new_times
 from ganger.domain.observing.read_objects import ReadObserver
 from ganger.domain.observing.resized_pods import with_counted_requests
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES

@@ -17,7 +17,7 @@ from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import Document
 from ganger.domain.admission.documents.limits import MOST_VALUES
 from ganger.domain.errors import Refused
-from ganger.domain.workloads.skipped_kinds import CHANGE_PODS, is_skipped
+from ganger.domain.workloads.other_kinds import CHANGE_PODS, is_skipped
 from ganger.sources.saved.reader import read_saved
 from ganger.store.errors import BadArchive
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.not_watched import gap_sentence
+from ganger.domain.describing.event_summaries import gap_sentence
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import so_many

@@ -1,1 +1,1 @@
-"""`ganger plan`: a load is run again, with other nodes or another policy."""
+"""`ganger plan`: a load is run again, with other nodes or another policy. Start with `plan.py`."""

@@ -22,10 +22,9 @@ from ganger.domain.quota.stops import queue_of
 from ganger.domain.state.stored_manifests import read_node
 from ganger.plan.load import Job, Load
 from ganger.plan.node_pool import selects_by_name
-from ganger.plan.pod_waits import OwedNodes, PodWaits
 from ganger.plan.queues.objects import objects_over_time
 from ganger.plan.run import Run
-from ganger.plan.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, groups_of, wait_seconds
 from ganger.plan.withdrawals import Withdrawn
 
 

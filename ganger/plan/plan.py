@@ -15,18 +15,16 @@ from msgspec.structs import asdict, replace
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.plan.goal import Goal, enough, next_to_try
+from ganger.plan.goal import Goal, deciding_open_waits, enough, next_to_try
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits, job_sets, only, set_waits
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.memory import refuse_too_large
 from ganger.plan.model_error import Replayed, replayed
 from ganger.plan.node_pool import has_changed, nodes_of
-from ganger.plan.open_waits import deciding_open_waits
-from ganger.plan.pod_waits import OwedNodes
 from ganger.plan.queues.limits import not_modelled
 from ganger.plan.run import Run, run_load
 from ganger.plan.verdict import Enough, doubts_of, notes_of, notes_on_record
-from ganger.plan.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.waits import GroupWaits, OwedNodes, WaitSeconds, groups_of, wait_seconds
 
 _ALWAYS_LEFT_OUT: Final = ("people who submit less when the cluster is full", "autoscalers", "failures")
 

@@ -1,13 +1,18 @@
 """The load of a store: its nodes, and the jobs of `ganger report` with the Pods that they had."""
 
 from collections import Counter
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
+from ganger.domain.kube.kinds import NAMESPACE
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
+from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
+from ganger.domain.log.envelope import canonical
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state import objects
 from ganger.domain.state.deadlines import longest_run
@@ -18,13 +23,14 @@ from ganger.domain.state.stored_manifests import (
     PREFERRED_TOPOLOGY,
     REQUIRED_TOPOLOGY,
     SYSTEM,
+    moment,
 )
+from ganger.domain.state.totals import is_extended
+from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.history.times.moments import Moment
-from ganger.plan.load import Job, Load, Templates
+from ganger.plan.load import Job, Load, Node, NodeChange, QueueChange, Templates
 from ganger.plan.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
-from ganger.plan.recorded_nodes import RecordedNodes
-from ganger.plan.recorded_queues import RecordedQueues
 from ganger.plan.recorded_workloads import RecordedWorkloads
 from ganger.report.pod_life import Seen
 from ganger.report.tracker import JobTracker
@@ -264,3 +270,155 @@ def config_of_store(state: State) -> ev.SchedulerConfigured:
     profile = state.config.profile((state.schedules or state.config.scheduler_names)[0])
     profiles = () if profile == DEFAULT_PROFILE else (profile,)
     return msgspec.structs.replace(state.config, scheduler_names=(DEFAULT_SCHEDULER,), profiles=profiles)
+
+
+# The nodes of a log, each with its history and its daemons.
+
+
+class _Version(NamedTuple):
+    """A node from the time `at` on, when it had so many `pods`. Without `facts`, it is deleted."""
+
+    at: int
+    facts: NodeFacts | None
+    position: int
+    pods: int
+
+
+class RecordedNodes:
+    """Follows `state` from now on."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._versions: dict[str, list[_Version]] = {}
+        self._created: dict[str, int] = {}
+        self._daemons: dict[str, dict[str, int]] = {}
+        self._most_daemons: dict[str, tuple[int, ...]] = {}
+        for name in state.node_records:
+            self.note(name)
+
+    def note(self, name: str) -> None:
+        """The node was added, updated or deleted. A heartbeat or a new image is no change."""
+        state, versions = self._state, self._versions.setdefault(name, [])
+        at, pods = state.at, sum(state.nodes.pods(name).values())
+        if (record := state.node_records.get(name)) is None:
+            versions.append(_Version(at, None, 0, pods))
+            return
+        facts, last = replace(state.nodes.facts(name), images={}), versions[-1] if versions else None
+        self._created.setdefault(name, record.created_us)
+        if (last is None or last.facts is None) and record.created_us < at - SEEN_LATE:
+            at = max(record.created_us, last.at if last else 0)
+        if last is None or last.facts != facts:
+            versions.append(_Version(at, facts, record.manifest, pods))
+
+    def note_daemon(self, node: str, owner: str, template: int | None) -> None:
+        """`owner` has a Pod of `template` on `node`; with None, it has none there any more."""
+        daemons = self._daemons.setdefault(node, {})
+        if template is None:
+            daemons.pop(owner, None)
+            return
+        daemons[owner] = template
+        if len(daemons) >= len(self._most_daemons.get(node, ())):
+            self._most_daemons[node] = tuple(daemons.values())
+
+    def nodes(self, cluster: Cluster, begin: int, last: int) -> tuple[Node, ...]:
+        """With the changes up to `last`. A node that is older than `begin` is there from the beginning."""
+        kept = {name: [x for x in versions if x.at <= last] for name, versions in self._versions.items()}
+        found = cluster.manifests_at([x.position for versions in kept.values() for x in versions if x.facts])
+        manifests = {position: canonical(manifest) for position, manifest in found.items()}
+        nodes = []
+        for name, versions in kept.items():
+            if not versions:
+                continue
+            history = [NodeChange(x.at, manifests[x.position] if x.facts else None, x.pods) for x in versions]
+            if min(self._created[name], versions[0].at) <= begin:
+                history[0] = replace(history[0], at_us=0)
+            usual = manifests[_usual(versions, min(last, self._state.at)).position]
+            is_constant = len(history) == 1 and not history[0].at_us
+            nodes.append(
+                Node(name, usual, self._most_daemons.get(name, ()), () if is_constant else tuple(history))
+            )
+        return tuple(nodes)
+
+
+def _usual(versions: list[_Version], end: int) -> _Version:
+    """The version that lasted longest among those in which the node was in service and had its devices."""
+
+    def rank(version: _Version, until: int) -> tuple[object, ...]:
+        if (facts := version.facts) is None:
+            return ()
+        in_service = not facts.unschedulable and all(map(may_be_tolerated, facts.taints))
+        has_devices = any(amount and is_extended(name) for name, amount in facts.allocatable.items())
+        is_wanted = all(each.effect != "PreferNoSchedule" for each in facts.taints)  # as by an autoscaler
+        return in_service, has_devices, is_wanted, until - version.at
+
+    ends = [*(each.at for each in versions[1:]), end]
+    return max(zip(versions, ends, strict=True), key=lambda each: rank(*each))[0]
+
+
+# Kueue's queues in a log, and the labels of namespaces, which queues select.
+
+
+_KINDS: Final = {each.name: each.kind.name for each in KUEUE_KINDS if each is not KUEUE_WORKLOAD}
+
+
+class RecordedQueues:
+    """Follows `state` from now on. Kueue can add the `node_labels` to the selector of a Pod."""
+
+    def __init__(self, state: State) -> None:
+        self.node_labels: set[str] = set()
+        self.fair_sharing = self.has_queues = False
+        self._state = state
+        self._changes: list[tuple[int, QueueChange]] = []
+        """With each change, the creation of its object if the log sees that for the first time."""
+        self._last: dict[tuple[str, str], bytes | None] = {}
+        for kind in _KINDS:
+            for key in sorted(state.read_objects.get(kind, ())):
+                self._object(kind, key)
+        for name in sorted(state.other_objects.get(NAMESPACE.name, ())):
+            self._namespace(name)
+
+    def see(self, payload: ev.Payload) -> None:
+        match payload:
+            case ev.ObjectObserved(kind=kind) | ev.ObjectGone(kind=kind) if kind in _KINDS:
+                self._object(kind, payload.key)
+            case ev.NamespaceAdded() | ev.NamespaceUpdated():
+                self._namespace(payload.key)
+            case _:
+                pass
+
+    def changes(self, begin: int) -> tuple[QueueChange, ...]:
+        """An object that is older than `begin` counts from then, even if a list brought it later."""
+        dated = (
+            QueueChange(begin if created <= begin else each.at_us, each.kind, each.key, each.manifest)
+            for created, each in self._changes
+        )
+        return tuple(sorted(dated, key=lambda each: each.at_us)) if self.has_queues else ()
+
+    def _object(self, kind: str, key: str) -> None:
+        if (found := self._state.read_objects[kind].get(key)) is None:
+            self._note(_KINDS[kind], key, None, self._state.at)
+            return
+        manifest = found.manifest
+        spec, status, metadata = manifest.get("spec", {}), manifest.pop("status", {}), manifest["metadata"]
+        self.has_queues |= kind == CLUSTER_QUEUE.name
+        self.fair_sharing |= "fairSharing" in status
+        self.node_labels.update(
+            spec.get("nodeLabels", ()), (x.get("nodeLabel") for x in spec.get("levels", ()))
+        )
+        manifest["metadata"] = {name: metadata[name] for name in ("name", "namespace") if name in metadata}
+        self._note(_KINDS[kind], key, manifest, moment(metadata.get("creationTimestamp"), 0))
+
+    def _namespace(self, name: str) -> None:
+        labels = {
+            **self._state.nodes.pods_on_nodes.namespaces.get(name, {}),
+            "kubernetes.io/metadata.name": name,
+        }
+        self._note(NAMESPACE.name, name, {"metadata": {"name": name, "labels": labels}}, 0)
+
+    def _note(self, kind: str, key: str, manifest: dict[str, Any] | None, created: int) -> None:
+        body, at = None if manifest is None else canonical(manifest), self._state.at
+        if body != self._last.get((kind, key)):
+            self._changes.append(
+                (at if (kind, key) in self._last else created, QueueChange(at, kind, key, body))
+            )
+            self._last[kind, key] = body

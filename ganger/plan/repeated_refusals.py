@@ -13,23 +13,202 @@ Equal entities are moved together (`equal_entities`). Every other attempt is mad
 A test compares the bindings with those of the plain Worker.
 """
 
+from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from functools import cache
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import decide, decide_for
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.asks import demand_of
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.backoff import backoff_us
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.pre_bind import next_timeout
-from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.domain.state.queue import Asks, Entity, Lane, LastOutcome
 from ganger.domain.state.queueing_hints import is_constrained
 from ganger.domain.state.refused import Demand
+from ganger.domain.state.requeueing import repeat_refusal
 from ganger.domain.state.state import State
-from ganger.plan.equal_entities import EqualEntities, Refusal
 from ganger.plan.unlogged import UnloggedCluster
 from ganger.worker.loop import UNHURRIED, Limits, Worker, earliest
+
+# Equal refused entities that move through the queue as one, in a run under the policy `kube-scheduler`.
+#
+# Each Pod that ends wakes all jobs of a sweep. One starts, and the others are refused one after the other.
+# They then have the same timestamp, the same backoff and the same wake condition, so they are woken together
+# again.
+#
+# Such entities form a line. Only its first entity stays in the queue, and its fields stand for all. If it is
+# refused and nothing can come between it and the last, the whole line is refused in one step. Otherwise the
+# second entity returns to the queue and becomes the first. Before an event that could concern an entity of a
+# line, all of that line return. So the reducer and the cycle never see that an entity was away.
+
+
+_ABOUT_A_GROUP: Final = (ev.PodGroupAdded, ev.PodGroupUpdated, ev.PodGroupDeleted)
+
+
+class Refusal(NamedTuple):
+    """`entity` gets no nodes for its pending `pods`."""
+
+    entity: Entity
+    asks: Asks
+    pods: Sequence[Pod]
+
+
+@dataclass(eq=False, slots=True)
+class _Line:
+    """`entities` are in their order. The line was refused `times`, of which each has `counted` some."""
+
+    asks: Asks
+    entities: deque[Entity] = field(default_factory=deque)
+    times: int = 0
+    counted: dict[str, int] = field(default_factory=dict)
+
+
+class EqualEntities:
+    """The lines in `state`. `before` must see all events before they are folded."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._line_of: dict[str, _Line] = {}
+        self._last: Refusal | None = None
+        """The first of the entities that were refused last."""
+
+    def leads(self, entity: Entity) -> bool:
+        """Whether `entity` of the queue stands for others."""
+        return entity.name in self._line_of
+
+    def refuse(self, refused: Refusal, now: int, is_calm: Callable[[], bool]) -> int:
+        """Repeat the refusal of an entity that is due, if possible with its line. Returns how many that were.
+
+        `is_calm` tells that nothing but decisions would happen at `now`.
+        """
+        entity, asks, pods = refused
+        line = self._line_of.get(entity.name)
+        if line is not None and not (is_calm() and self._comes_in_a_row(line, now)):
+            self.take_out(entity)
+            line = None
+        repeat_refusal(self._state, entity, pods, asks, now)
+        count = 1
+        if line is not None:
+            line.times = line.counted[entity.name] = line.times + 1
+            count = len(line.entities)
+        if self._last is not None and self._may_follow(self._last, refused):
+            self._join(self._last.entity, entity, asks)
+        else:
+            self._last = refused
+        return count
+
+    def take_out(self, entity: Entity) -> None:
+        """Let `entity`, which is in the queue, stand for itself alone."""
+        if (line := self._line_of.get(entity.name)) is None:
+            return
+        self._state.queue.put(self._up_to_date(line, line.entities[1]), line.asks)
+        del self._line_of[entity.name], line.counted[line.entities.popleft().name]
+        if len(line.entities) == 1:
+            del self._line_of[line.entities[0].name]
+
+    def before(self, payloads: Sequence[ev.Payload]) -> None:
+        """Return to the queue the entities that `payloads` could concern."""
+        self._last = None
+        for payload in payloads if self._line_of else ():
+            if (name := _entity_of(payload)) is None:
+                self.return_all()
+            elif name in self._line_of:
+                self._return(self._line_of[name])
+
+    def return_all(self) -> None:
+        self._last = None
+        for line in dict.fromkeys(self._line_of.values()):
+            self._return(line)
+
+    def _return(self, line: _Line) -> None:
+        while len(line.entities) > 1:
+            self.take_out(line.entities[0])
+
+    def _up_to_date(self, line: _Line, entity: Entity) -> Entity:
+        """`entity`, with the fields that it would have if it had stayed in the queue."""
+        state, first = self._state, line.entities[0]
+        missed, line.counted[entity.name] = line.times - line.counted[entity.name], line.times
+        entity.attempts += missed
+        entity.unschedulable += missed
+        for pod in state.pending_of(entity):
+            pod.attempts += missed
+        entity.timestamp, entity.due_us, entity.snapshot = first.timestamp, first.due_us, first.snapshot
+        entity.wakes_on, entity.woken = first.wakes_on, first.woken
+        return entity
+
+    def _comes_in_a_row(self, line: _Line, now: int) -> bool:
+        """Whether no other entity is due before the last of `line`. Its first leaves the queue."""
+        queue, last = self._state.queue, self._up_to_date(line, line.entities[-1])
+        queue.drop(line.entities[0].name)
+
+        def turn(entity: Entity) -> tuple[Any, ...]:
+            is_early = queue.lane(entity, now) is not Lane.ACTIVE
+            return is_early, entity.due_us if is_early else 0, entity.order()
+
+        return (other := queue.first_due(now)) is None or turn(last) < turn(other)
+
+    def _may_follow(self, earlier: Refusal, later: Refusal) -> bool:
+        """Whether `later` is equal to `earlier` and next in order. No event has come between the two."""
+        (first, asks, pods), (entity, own_asks, own_pods) = earlier, later
+        if asks != own_asks or first.timestamp != entity.timestamp or self._state.queue.by_clock:
+            return False
+        line = self._line_of.get(first.name)
+        return (
+            (first if line is None else line.entities[-1]).arrival < entity.arrival
+            and first.is_pod == entity.is_pod
+            and all(self._may_stand_in_a_line(each, asks) for each in (first, entity))
+            and _have_one_peer(pods) == _have_one_peer(own_pods)
+        )
+
+    def _may_stand_in_a_line(self, entity: Entity, asks: Asks) -> bool:
+        """It must be a Pod or a PodGroup, whose backoff grows no more."""
+        config = self._state.config
+        now, later = (
+            backoff_us(count, asks.pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
+            for count in (entity.unschedulable, entity.unschedulable + 1)
+        )
+        return now == later and not entity.is_short and (entity.is_pod or entity.kind == POD_GROUP)
+
+    def _join(self, first: Entity, entity: Entity, asks: Asks) -> None:
+        """Put the line of `entity` behind that of `first`. The entities of the shorter line move."""
+        front, back = (self._line_of.get(each.name) or self._alone(each, asks) for each in (first, entity))
+        self._state.queue.drop(entity.name)
+        shorter, longer = (back, front) if len(back.entities) <= len(front.entities) else (front, back)
+        for each in shorter.entities:
+            self._line_of[self._up_to_date(shorter, each).name] = longer
+            longer.counted[each.name] = longer.times
+        if longer is front:
+            front.entities.extend(back.entities)
+        else:
+            back.entities.extendleft(reversed(front.entities))
+
+    def _alone(self, entity: Entity, asks: Asks) -> _Line:
+        line = self._line_of[entity.name] = _Line(asks, deque([entity]), counted={entity.name: 0})
+        return line
+
+
+def _have_one_peer(pods: Sequence[Pod]) -> bool:
+    """The one input of `change_that_helps` that `Asks` leaves out."""
+    return len({pod.spec.peer for pod in pods}) <= 1
+
+
+def _entity_of(payload: ev.Payload) -> str | None:
+    """The only Pod or PodGroup in the queue that `payload` can change; None if it may change any."""
+    match payload:
+        case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
+            return f"Pod/{payload.key}" if payload.group is None else f"{POD_GROUP}/{payload.group}"
+        case ev.PodBound() | ev.PodNominated() | ev.PodEvicted():
+            return f"Pod/{payload.pod}" if payload.group is None else f"{POD_GROUP}/{payload.group}"
+        case ev.GroupAttempted():
+            return payload.entity
+        case _:
+            return f"{POD_GROUP}/{payload.key}" if isinstance(payload, _ABOUT_A_GROUP) else None
 
 
 class SkippingWorker(Worker):

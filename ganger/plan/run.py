@@ -1,17 +1,35 @@
 """One run of a load, and its figures."""
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from heapq import heapify, heappop, heappush
 
 import msgspec
+from msgspec.structs import replace
 
+from ganger.domain.jobs.life import Life
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.plan.load import Job, Load, Node
-from ganger.plan.pod_waits import OwedNodes, PodWaits
-from ganger.plan.queues.admissions import was_admitted
+from ganger.domain.state.stored_manifests import read_template
+from ganger.plan.changing_nodes import ChangingNodes
+from ganger.plan.load import Job, Load, Node, Pods
 from ganger.plan.queues.jobs import without_loose_gangs
-from ganger.plan.running import Running
-from ganger.plan.waits import GroupWaits, WaitSeconds, groups_of, wait_seconds
-from ganger.plan.withdrawals import Withdrawn
+from ganger.plan.queues.kueue import Admissions, was_admitted
+from ganger.plan.repeated_refusals import SkippingWorker
+from ganger.plan.run_objects import (
+    RunObjects,
+    deletion_of,
+    manifest_of_victim,
+    name_in_run,
+    report_of_start,
+)
+from ganger.plan.unlogged import UnloggedCluster
+from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.withdrawals import Withdrawals, Withdrawn
+from ganger.simulate.job_controller import JobController, SimulatedJob
+from ganger.worker.clocks import VirtualClock
+from ganger.worker.loop import earliest
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -81,3 +99,277 @@ def _as_it_comes(job: Job) -> Job:
     if job.workload is None or was_admitted(job):
         return job
     return msgspec.structs.replace(job, submitted_us=job.created_us)
+
+
+# The jobs in a run: the worker, the engine and the controller of `ganger simulate`, without a store.
+#
+# A job leaves the State when its last Pod has ended, so memory follows the jobs that run and wait. A job with
+# a Workload gets its Pods when Kueue admits it, and loses them all when Kueue evicts it.
+
+
+@dataclass(eq=False, slots=True)
+class _Active(SimulatedJob):
+    """A job that was submitted and has not ended. `groups` are the names of its groups.
+
+    `pods` are its Pods so far, by key. So many of each template are `left` to end, also the later ones.
+    It is `gathering` from the creation of its Pods until those that it needs have nodes.
+    """
+
+    job: Job
+    number: int
+    groups: list[str] = field(default_factory=list)
+    pods: dict[str, Pods] = field(default_factory=dict)
+    left: dict[int, int] = field(default_factory=dict)
+    was_in_place: bool = False
+    is_gathering: bool = True
+    preempted_us: int | None = None
+
+
+class Running(JobController[_Active]):
+    """`waits` has the microseconds of each job that has started, by its number."""
+
+    def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
+        clock = VirtualClock(load.begin_us)
+        self._cluster = cluster = UnloggedCluster(clock)
+        self._skipping = SkippingWorker(cluster, has_writes=self._has_writes)
+        super().__init__(self._skipping, clock)
+        self.waits: dict[int, int] = {}
+        self.preemptions = 0
+        self.owed, self.withdrawals = OwedNodes(), Withdrawals()
+        self._state, self._begin_us = cluster.state, load.begin_us
+        self._admissions = Admissions(load)
+        self._objects = RunObjects(self._admissions.templates)
+        self._active: dict[int, _Active] = {}
+        self._chosen: set[str] = set()
+        """The nodes to which this run has bound a Pod."""
+        self._next: list[ev.Payload] = []
+        """What follows from the last events."""
+        self._shrunk: dict[int, _Active] = {}
+        """The jobs of which Kueue has yet to learn that Pods have ended."""
+        self._later: list[tuple[int, int, int, _Active]] = []
+        """A heap of the later Pods to make: when, the number of their job, and their index in it."""
+        self._all_have_come = False
+        self._highest_priority = load.highest_priority()
+        cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
+        self._nodes = ChangingNodes(load, nodes, cluster, self._objects.daemon)
+
+    def submit(self, job: Job, number: int) -> None:
+        now, came = (
+            self._clock.now(),
+            max(job.submitted_us, self._begin_us),
+        )  # no run can shorten an earlier wait
+        active = self._active[number] = _Active(Life(came - job.delay_us), job.needs, 0, job, number)
+        if job.is_in_place:
+            active.was_in_place = True
+            self.owed.start(number, now)
+            self._has_nodes(active)
+        if job.deleted_after_us is not None:
+            self.withdrawals.plan(number, job.submitted_us + job.deleted_after_us)
+        if not self._admissions.must_wait(job, number):
+            self._create(active)
+            if job.workload is not None and was_admitted(job):
+                self._admissions.shrink(number, active.left, now)
+
+    def finish(self) -> int:
+        """Do all that happens after the last submission. Returns the time of the last event."""
+        self._all_have_come = True
+        self.advance(None)
+        self.attempts += self._skipping.skipped
+        return max(self._state.at, self._skipping.skipped_at)
+
+    # The steps of one moment
+
+    def _work(self) -> int | None:
+        now = self._clock.now()
+        while True:
+            self._nodes.change(now)
+            for number in self.withdrawals.take_due(now):
+                self._withdraw(number)
+            if (due := self._admissions.next_due()) is not None and due <= now:
+                self._follow_kueue()
+            while self._worker.step():
+                self._write()
+            self._nodes.delete_drained()
+            if self._later and self._later[0][0] <= now:
+                self._add_later_pods()
+                continue
+            later = self._later[0][0] if self._later else None
+            due = earliest(
+                later, self._nodes.next_due(), self.withdrawals.next_due(), self._admissions.next_due()
+            )
+            if due is not None or not self._lacks_nodes_for_good():
+                return earliest(due, self._worker.next_due())
+            self._nodes.come_back()
+
+    def _lacks_nodes_for_good(self) -> bool:
+        """Whether nothing will come or end any more, while Pods wait that had a node in the record."""
+        if not (self._all_have_come and self._nodes.can_come_back) or self._skipping.next_end() is not None:
+            return False
+        return bool(self.owed) and self._state.queue.next_due() is None
+
+    def _has_writes(self) -> bool:
+        return bool(self._victims or self._next or self._shrunk)
+
+    def _write(self) -> None:
+        super()._write()
+        if self._next:
+            payloads, self._next = self._next, []
+            self._cluster.append(payloads)
+        while self._shrunk:
+            number, active = self._shrunk.popitem()
+            self._admissions.shrink(number, active.left, self._clock.now())
+
+    def _follow_kueue(self) -> None:
+        self._worker.let_nodes_act()  # a job that ends now is no victim
+        self._write()
+        for number, admitted in self._admissions.act(self._clock.now()):
+            active = self._active[number]
+            if admitted is None:
+                self._evict(active)
+            else:
+                active.job = admitted
+                self._create(active)
+
+    # Jobs
+
+    def _create(self, active: _Active) -> None:
+        job, left = active.job, active.left
+        for pods in (*job.pods, *job.later):  # the later ones count from now, so that their job stays
+            left[pods.template] = left.get(pods.template, 0) + pods.count
+        active.groups, payloads = self._objects.add_groups(job, active.number)
+        for pods in job.pods:
+            payloads += (self._member(active, pods) for _ in range(pods.count))
+            if pods.node is not None:  # the next Pods must see that these take room
+                self._cluster.append(payloads)
+                payloads = []
+        self._cluster.append(payloads)
+
+    def _has_nodes(self, active: _Active) -> None:
+        active.is_gathering, now = False, self._clock.now()
+        self.owed.settle(active.number, now)
+        for index, pods in enumerate(active.job.later):
+            heappush(self._later, (now + pods.after_us, active.number, index, active))
+
+    def _add_later_pods(self) -> None:
+        _, _, index, active = heappop(self._later)
+        pods = active.job.later[index]
+        self._cluster.append([self._member(active, pods) for _ in range(pods.count)])
+
+    def _evict(self, active: _Active) -> None:
+        now = self._clock.now()
+        self._count_preemption(active)
+        for key in active.pods:
+            self.owed.settle(key, now)
+        self.owed.owe(active.number, active.number, now)
+        self._delete(active)
+        active.needs = active.job.needs or sum(each.count for each in active.job.pods)
+        active.is_gathering = True
+        active.count(-active.on_nodes, now)
+        self._write()
+
+    def _withdraw(self, number: int) -> None:
+        if (active := self._active.get(number)) is None:
+            return
+        if number not in self.waits:
+            self.withdrawals.count(sum(active.life.wait(self._clock.now())))
+        for key in (number, *active.pods):
+            self.owed.forgive(key)
+        self._end(active)
+        self._write()
+
+    def _end(self, active: _Active) -> None:
+        del self._active[active.number]
+        self._admissions.finish(active.number, self._clock.now())
+        self._delete(active)
+
+    def _delete(self, active: _Active) -> None:
+        """Delete the Pods of the job, also the later ones, and its groups."""
+        if active.left and active.job.later:
+            self._later = [each for each in self._later if each[-1] is not active]
+            heapify(self._later)
+        for key in active.pods:
+            self._job_of.pop(key, None)
+        self._next += map(deletion_of, filter(None, map(self._state.pods.get, active.pods)))
+        self._next += self._objects.delete_groups(active.job, active.groups)
+        self._shrunk.pop(active.number, None)
+        active.groups, active.pods, active.left = [], {}, {}
+
+    def _count_preemption(self, active: _Active) -> None:
+        self.preemptions += active.preempted_us != self._clock.now()
+        active.preempted_us = self._clock.now()
+
+    # Pods
+
+    def _member(self, active: _Active, pods: Pods, name: str | None = None) -> ev.PodAdded:
+        group = None if pods.group is None else f"{active.job.namespace}/{active.groups[pods.group]}"
+        node = pods.node if pods.node is not None and self._can_keep(pods.node, pods) else None
+        now = self._clock.now()
+        name = name or name_in_run(active.job, active.number, len(active.pods), is_member=group is not None)
+        added = self._objects.pod(name, pods, group, node, now)
+        self._job_of[added.key], active.pods[added.key] = active, pods
+        if node is None and (pods.had_node or pods.node is not None):
+            self.owed.owe(added.key, active.number, now)
+        return added
+
+    def _can_keep(self, node: str, pods: Pods) -> bool:
+        """Whether the run has `node`, and has not given away the capacity for one of `pods`."""
+        nodes = self._state.nodes
+        if node not in self._chosen or node not in nodes:
+            return node in nodes
+        free, spec = nodes.free(node), read_template(self._admissions.templates[pods.template].spec)
+        return all(int(amount) <= free.get(name, 0) for name, amount in spec.shape.requests)
+
+    def _make_again(self, keys: list[str]) -> None:
+        for key in keys:
+            active = self._job_of[key]
+            again = replace(active.pods[key], node=None, started_us=None, had_node=True)
+            self._next.append(self._member(active, again, key.partition("/")[2]))
+
+    def _pod_bound(self, job: _Active, key: str) -> None:
+        pod, pods, now = self._state.pods[key], job.pods[key], self._clock.now()
+        if pod.started_us is None:  # the scheduler has bound it
+            self._chosen.add(str(pod.node))
+            if pods.is_measured and pods.run_us is not None and pods.node is None:
+                # The annotation and the start time have whole seconds, which would shorten a short job.
+                self._state.pod_to_change(key).run_us = pods.run_us + now % SECOND
+            if job.job.workload is None or not job.job.workload.starts_together:
+                self._skipping.start_at_once(pod, self._highest_priority)
+        self.owed.settle(key, now)
+        if not job.is_gathering:
+            return
+        if job.job.workload is not None and job.job.workload.starts_together:
+            self._start_together(job, key)
+        if job.on_nodes >= job.needs:
+            if job.number not in self.waits and not job.was_in_place:
+                self.waits[job.number] = sum(job.life.wait(now))
+                self.owed.start(job.number, now)
+            self._has_nodes(job)
+
+    def _start_together(self, active: _Active, key: str) -> None:
+        """The Pod `key` has got its node. Its run time begins when the last Pod of its job has one, too."""
+        state, now = self._state, self._clock.now()
+        if active.on_nodes < active.needs:
+            if active.pods[key].node is None:
+                state.pod_to_change(key).run_us = None
+            return
+        for other, pods in active.pods.items():
+            pod = state.pods.get(other)
+            if pod and pod.node and not pod.terminal and pod.run_us is None and pods.run_us is not None:
+                state.pod_to_change(other).run_us = now + pods.run_us - (pod.started_us or now - now % SECOND)
+                if pod.started_us is not None:  # the kubelet plans its end at the next event
+                    self._next.append(report_of_start(other, pod.started_us))
+
+    def _pod_ended(self, job: _Active, key: str) -> None:
+        job.left[template := job.pods[key].template] -= 1
+        if not job.left[template]:
+            del job.left[template]
+        if not job.left:
+            self._end(job)
+        elif job.job.workload is not None:
+            self._shrunk[job.number] = job
+
+    def _pod_evicted(self, evicted: ev.PodEvicted) -> None:
+        if evicted.pod in self._job_of and not evicted.released:
+            self._count_preemption(self._job_of[evicted.pod])
+        pod = self._state.pods[evicted.pod]
+        self._cluster.manifests[pod.manifest] = manifest_of_victim(pod)

@@ -6,7 +6,7 @@ next one goes on where the log ends. While the store is away, the loop waits, an
 
 import logging
 import time
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from functools import partial
 from http import HTTPStatus
 from threading import Event as Flag
@@ -18,7 +18,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.versions.rules import ClusterVersion
 from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched, Payload
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.needed_kinds import DECLARED, listed_as, optional_among
+from ganger.domain.workloads.needed_kinds import DECLARED, is_only_read, listed_as, optional_among
 from ganger.domain.workloads.read_scope import SOME_NAMESPACES
 from ganger.record.advising import RecorderAdvice, is_decided_on
 from ganger.record.arrivals import (
@@ -40,7 +40,6 @@ from ganger.record.progress import RecorderProgress
 from ganger.record.reflector import missing_rule
 from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
 from ganger.record.sorter import TICK_S, Sorter
-from ganger.record.unread_scopes import UnreadScopes
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
@@ -408,3 +407,43 @@ def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> 
         raise OtherNamespaces(
             f"this cluster was recorded with {before}: keep that, or begin a new record with `--cluster NAME`"
         )
+
+
+# Kinds that a record can do without, and has never listed. A role of an earlier release forbids them.
+#
+# They have no gaps, since the log says nothing of them. An answer that needs one says that it was not read.
+
+
+class UnreadScopes:
+    """Follows those of a recorder, whose log has `listed` some kinds. `optional` are more resources."""
+
+    def __init__(self, listed: Iterable[tuple[str, str]], optional: Container[str]) -> None:
+        self._listed = set(listed)
+        self._optional = optional
+        self._broken: dict[Scope, WatchBroke] = {}
+
+    def __contains__(self, scope: Scope) -> bool:
+        is_optional = scope.resource in self._optional or is_only_read(scope.api_group, scope.kind)
+        return is_optional and _entry_of(scope) not in self._listed
+
+    def broke(self, arrival: WatchBroke) -> None:
+        self._broken[arrival.scope] = arrival
+
+    def listed(self, scope: Scope) -> None:
+        self._listed.add(_entry_of(scope))
+        self._broken.pop(scope, None)
+
+    def problems(self) -> set[str]:
+        """A sentence for all that are forbidden, and one for each other problem, once all were tried."""
+        broken = self._broken.values()
+        if any(each.cause in ("listing", "undiscovered") for each in broken):
+            return set()
+        problems = {each.problem for each in broken if each.problem and each.cause != "forbidden"}
+        if forbidden := sorted({each.scope.resource for each in broken if each.cause == "forbidden"}):
+            rule = f"missing in the role: `list` and `watch` on {', '.join(forbidden)}"
+            problems.add(f"some causes cannot be found, {rule}")
+        return problems
+
+
+def _entry_of(scope: Scope) -> tuple[str, str]:
+    return listed_as(scope.api_group, scope.kind) or "", scope.namespace or ""

@@ -1,4 +1,4 @@
-"""The GPUs of a timeline in cards, from the projection that `ganger report` is made of.
+"""GPUs and jobs over time, for timelines and charts, from the projection of `ganger report`.
 
 The totals of a State have only the requests of Pods. The projection also has claims, fractions, and the jobs
 that wait without Pods. But it is a fold of all events since its cache was last used. So a timeline takes it
@@ -7,20 +7,21 @@ only if little is left to do, or if its user asks for it.
 The sums are those of all namespaces, so they are not for users who see only some.
 """
 
-from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Sequence
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from itertools import accumulate, chain
+from itertools import accumulate, chain, pairwise
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import Gpus, as_number
+from ganger.domain.gpus.cards import CARD, Gpus, as_number
 from ganger.domain.kube.times import LATEST, parse_rfc3339
 from ganger.domain.kube.wording import guessed_shares
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
 from ganger.report.projection import projection_of
-from ganger.report.rows import Period, Projection, capacity_periods, lasting
+from ganger.report.rows import JobRow, Period, Projection, capacity_periods, lasting
 from ganger.report.tracker import FORMAT
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import ReportCache
@@ -111,3 +112,110 @@ def sampled(periods: Iterable[Period], times: Sequence[int]) -> list[Gpus]:
         if each.end is not None:
             steps[bisect_left(times, each.end)] -= each.gpus
     return list(accumulate(steps[:-1]))
+
+
+# The GPUs of a projection over time, as means between given times.
+#
+# A mean, unlike a sample, misses no short job: the area under a series is the GPU-hours of the report.
+
+
+class Series(NamedTuple):
+    """Each list has the mean number of GPUs from one edge to the next.
+
+    `allocated` is by namespace, the largest first. It lacks the namespaces that had no GPUs.
+    """
+
+    allocated: Mapping[str, Sequence[float]]
+    waiting: Sequence[float]
+    allocatable: Sequence[float]
+
+
+def series_of(projection: Projection, edges: Sequence[int], is_shown: Callable[[str], bool]) -> Series:
+    """The series of the namespaces that are shown. `edges` are at least two ascending times."""
+    allocated, waiting = defaultdict[str, list[Period]](list), defaultdict[str, list[Period]](list)
+    for job in projection.jobs:
+        allocated[job.namespace] += job.allocated
+        waiting[job.namespace] += job.waiting
+    shown = list(filter(is_shown, allocated))
+    areas = {name: _areas(allocated[name], edges) for name in shown}
+
+    def means(columns: Iterable[int]) -> list[float]:
+        return [
+            area / ((end - begin) * CARD) for area, (begin, end) in zip(columns, pairwise(edges), strict=True)
+        ]
+
+    largest_first = sorted(shown, key=lambda name: (-sum(areas[name]), name))
+    return Series(
+        {name: means(areas[name]) for name in largest_first if any(areas[name])},
+        means(_areas((each for name in shown for each in waiting[name]), edges)),
+        means(_areas(capacity_periods(projection.capacity), edges)),
+    )
+
+
+def _areas(periods: Iterable[Period], edges: Sequence[int]) -> list[int]:
+    """The GPU-microseconds between the edges, in a time that does not grow with the length of a period.
+
+    A period is a step up and a step down. A step counts for the rest of its column, and in full for all
+    later columns.
+    """
+    partly, steps = [0] * (len(edges) - 1), [0] * len(edges)
+    for period in periods:
+        for time, gpus in ((period.begin, period.gpus), (period.end, -period.gpus)):
+            if time is not None and time < edges[-1]:
+                after = bisect_right(edges, time)
+                steps[after] += gpus
+                if after:
+                    partly[after - 1] += gpus * (edges[after] - time)
+    columns = zip(partly, accumulate(steps), pairwise(edges), strict=False)
+    return [part + level * (end - begin) for part, level, (begin, end) in columns]
+
+
+# The jobs of a cluster and their GPU cards at given times, with those that wait in a queue.
+#
+# A job in a queue mostly has no Pods, so the totals of a State lack it. The projection of `report` has it.
+
+
+class Level(NamedTuple):
+    """Amounts at one time. `queued` is the part of `waiting` that has never been admitted."""
+
+    allocatable: float = 0
+    in_use: float = 0
+    waiting: float = 0
+    queued: float = 0
+
+
+def cards_at(projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]) -> list[Level]:
+    """What waits is of the namespaces that are shown, and what is in use of all. `times` ascend."""
+    shown = [job for job in projection.jobs if is_shown(job.namespace)]
+    layers = (
+        capacity_periods(projection.capacity),
+        (each for job in projection.jobs for each in job.allocated),
+        (each for job in shown for each in job.waiting),
+        (each for job in shown for each in _until(job.admitted, job.waiting)),
+    )
+    return [
+        Level(*map(as_number, sums)) for sums in zip(*(sampled(each, times) for each in layers), strict=True)
+    ]
+
+
+def jobs_at(projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]) -> list[Level]:
+    """The numbers of jobs in the namespaces that are shown. A job waits until its first start."""
+    shown = [job for job in projection.jobs if is_shown(job.namespace)]
+    layers = (
+        (Period(job.started, job.ended, 1) for job in shown if job.started is not None),
+        (each for job in shown for each in _until(job.started, [_life(job)])),
+        (each for job in shown for each in _until(job.admitted, [_life(job)])),
+    )
+    return [Level(0, *sums) for sums in zip(*(sampled(each, times) for each in layers), strict=True)]
+
+
+def _life(job: JobRow) -> Period:
+    return Period(job.created, job.ended, 1)
+
+
+def _until(time: int | None, periods: Iterable[Period]) -> Iterator[Period]:
+    """The parts of `periods` before `time`; all of them if that is None."""
+    for each in periods:
+        end = min(LATEST if edge is None else edge for edge in (time, each.end))
+        if each.begin < end:
+            yield Period(each.begin, end, each.gpus)

@@ -5,11 +5,15 @@ the jobs that are over go into the cache with a checkpoint. A first build that i
 A reader that cannot write, or that another process has overtaken, folds the same way and saves nothing.
 """
 
+from bisect import bisect_left
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import accumulate
 from operator import attrgetter
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.errors import Expired
@@ -21,8 +25,7 @@ from ganger.domain.workloads.read_scope import LISTS, lacks_other_namespaces
 from ganger.history.gaps import OVERDUE_US, gap_notes
 from ganger.history.time_window import until_now
 from ganger.history.timeline import DAY
-from ganger.report.rows import Capacity, JobRow, Projection
-from ganger.report.shared_claims import with_claims_divided
+from ganger.report.rows import Capacity, JobRow, Period, Projection
 from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
@@ -199,3 +202,39 @@ def _latest(job: JobRow) -> int:
     """The latest time in the row of a job that is over. A window that begins after it does not need it."""
     ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
     return max(job.created, job.ended or 0, *ends, *job.preempted)
+
+
+# A claim that several Pods use counts once: at each time, its GPUs are divided equally among those Pods.
+
+
+def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:
+    """`jobs` must have all users of a claim at the times that matter."""
+    changes = defaultdict[str, Counter[int]](Counter)
+    sharing = set()
+    for number, job in enumerate(jobs):
+        for period in job.allocated:
+            if period.claim:
+                changes[period.claim][period.begin] += 1
+                changes[period.claim][period.end or LATEST] -= 1
+                sharing.add(number)
+    edges = {claim: sorted(at) for claim, at in changes.items()}
+    users = {claim: list(accumulate(changes[claim][at] for at in times)) for claim, times in edges.items()}
+
+    def divided(periods: Iterable[Period]) -> Iterator[Period]:
+        for period in periods:
+            if not period.claim:
+                yield period
+                continue
+            times, counts = edges[period.claim], users[period.claim]
+            for index in range(bisect_left(times, period.begin), bisect_left(times, period.end or LATEST)):
+                end = None if times[index + 1] == LATEST else times[index + 1]
+                yield replace(
+                    period, begin=times[index], end=end, gpus=period.gpus // counts[index], claim=""
+                )
+
+    return [
+        replace(job, allocated=tuple(divided(job.allocated)), lost=tuple(divided(job.lost)))
+        if number in sharing
+        else job
+        for number, job in enumerate(jobs)
+    ]

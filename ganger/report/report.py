@@ -20,6 +20,8 @@ from ganger.domain.kube.wording import guessed_shares, number_of, so_many
 from ganger.report.idle import idle_time
 from ganger.report.rows import Health, JobRow, Period, Projection, lasting
 from ganger.report.totals import (
+    NO_QUEUE,
+    SIZES,
     GpuHours,
     GroupBy,
     Report,
@@ -28,8 +30,9 @@ from ganger.report.totals import (
     WaitHours,
     check_grouping,
     label_in,
+    percentile,
+    size_of,
 )
-from ganger.report.waits import NO_QUEUE, SIZES, percentile, size_of
 
 _NONE: Final = NO_QUEUE
 _UNKNOWN_MODEL: Final = "(unknown)"

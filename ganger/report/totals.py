@@ -1,5 +1,6 @@
 """What a report says: the JSON of `ganger report`. Hours have six decimals, and seconds have three."""
 
+from collections.abc import Sequence
 from typing import Final, TypeAlias
 
 import msgspec
@@ -7,6 +8,7 @@ from msgspec import UNSET, UnsetType
 from msgspec.structs import astuple
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.gpus.cards import CARD, Gpus
 
 GroupBy: TypeAlias = str
 """One of GROUPINGS, or `label=KEY`."""
@@ -166,3 +168,29 @@ def _row(group: ReportGroup) -> dict[str, str | float | None]:
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
     more = {name: getattr(group, name) for names in _MORE_COLUMNS.values() for name in names}
     return dict(zip(GROUP_COLUMNS, values, strict=True)) | {k: v for k, v in more.items() if v is not UNSET}
+
+
+# How `report` and `plan` sum up waits, and group jobs by size.
+
+
+NO_QUEUE: Final = "(none)"
+
+_BY_MOST_GPUS: Final = {0: "0", 1: "1", 4: "2-4", 8: "5-8", 32: "9-32"}
+SIZES: Final = (*_BY_MOST_GPUS.values(), "33+")
+"""The smallest first."""
+
+
+def size_of(gpus: Gpus) -> str:
+    """The one of `SIZES` for a job with so many GPUs. A part of a card counts as 1."""
+    for most, size in _BY_MOST_GPUS.items():
+        if gpus <= most * CARD:
+            return size
+    return SIZES[-1]
+
+
+def percentile(ordered: Sequence[int], percent: int) -> int:
+    """The smallest value that at least `percent` of the values do not exceed (the nearest rank).
+
+    `ordered` is sorted, and not empty.
+    """
+    return ordered[-(-len(ordered) * percent // 100) - 1]

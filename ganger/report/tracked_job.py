@@ -1,4 +1,4 @@
-"""A run of a job whose row can still change.
+"""A run of a job whose row can still change, with the counts of its Pods and the accounts of its past.
 
 Its Pods are counted as they change, so that an event costs the same in a job of any size. What follows from
 the counts is decided in `settle`, once for all events with the same time. The times of the row are those of
@@ -16,13 +16,144 @@ from msgspec.structs import replace
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.needs import Need
 from ganger.domain.jobs.life import Life, Stage, stage_of
-from ganger.domain.kube.times import LATEST
+from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.report.accounts import Accounts
 from ganger.report.parts import Part
-from ganger.report.pod_counts import PodCounts
-from ganger.report.pod_life import GATED, ON_NODE, PodLife
+from ganger.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, PodLife
 from ganger.report.rows import JobRow, Period
+
+
+def _by_stage() -> list[int]:
+    return [0] * len(STAGES)
+
+
+class PodCounts(msgspec.Struct, array_like=True, gc=False):
+    """`pods` and their `own` GPUs are by stage. `placed` and `ran` count the Pods with these times.
+
+    `shared` has for each shared claim its GPUs, and its users by stage. Some Pods may be `undated`.
+    """
+
+    pods: list[int] = msgspec.field(default_factory=_by_stage)
+    own: list[Gpus] = msgspec.field(default_factory=_by_stage)
+    shared: dict[str, tuple[Gpus, list[int]]] = {}
+    placed: int = 0
+    ran: int = 0
+    running: int = 0
+    undated: int = 0
+
+    def add(self, pod: PodLife, sign: int) -> None:
+        """Add `pod`, or with -1 take it out before it changes."""
+        self.pods[pod.stage] += sign
+        self.own[pod.stage] += sign * pod.gpus.own
+        for claim, gpus in pod.gpus.shared:
+            users = self.shared.pop(claim)[1] if claim in self.shared else _by_stage()
+            users[pod.stage] += sign
+            if any(users):
+                self.shared[claim] = gpus, users
+        if pod.bound is not None:
+            self.placed += sign
+            self.undated |= pod.is_undated
+            if pod.started is not None:
+                self.ran += sign
+                self.running += sign * pod.runs
+
+    @property
+    def waiting(self) -> int:
+        return self.pods[GATED] + self.pods[PENDING]
+
+    @property
+    def active(self) -> int:
+        """How many wait or are on nodes."""
+        return self.waiting + self.pods[ON_NODE]
+
+    @property
+    def on_nodes(self) -> int:
+        """With those that have succeeded."""
+        return self.pods[ON_NODE] + self.pods[SUCCEEDED]
+
+    @property
+    def gpus_present(self) -> Gpus:
+        """Of the active Pods."""
+        return self._gpus(0, SUCCEEDED)
+
+    @property
+    def gpus_waiting(self) -> Gpus:
+        """Without the claims that another Pod has already."""
+        return self.gpus_present - self._gpus(ON_NODE, SUCCEEDED)
+
+    @property
+    def gpus_succeeded(self) -> Gpus:
+        return self.own[SUCCEEDED]
+
+    @property
+    def gpus_of_all(self) -> Gpus:
+        return self._gpus(0, len(STAGES))
+
+    def _gpus(self, first: int, end: int) -> Gpus:
+        """Of the Pods whose stage is `first` or later, and before `end`."""
+        own = sum(self.own[first:end])
+        if not self.shared:
+            return own
+        return own + sum(gpus for gpus, users in self.shared.values() if any(users[first:end]))
+
+
+_TOGETHER_US: Final = 60 * SECOND
+"""Pods that are preempted within this time count as one preemption, unless they were bound after it."""
+
+
+class Accounts(msgspec.Struct, array_like=True, gc=False):
+    """The job `wants` so many GPUs since `wants_since`."""
+
+    preempted: list[int] = []
+    allocated: list[Period] = []
+    lost: list[Period] = []
+    waiting: list[Period] = []
+    unknown: tuple[str, ...] = ()
+    wants: Gpus = 0
+    wants_since: int | None = None
+
+    def add_pod(self, pod: PodLife) -> None:
+        for period in pod.periods():
+            _extend(self.allocated, period)
+            if pod.preempted is not None and pod.released is not None:
+                _extend(self.lost, period)
+        if pod.node and pod.gpus.unknown:
+            self.unknown = tuple(sorted({*self.unknown, *pod.gpus.unknown}))
+
+    def add_victim(self, pod: PodLife) -> None:
+        if (at := pod.preempted) is None:
+            return
+        if not any(
+            (pod.bound or 0) <= each and abs(at - each) < _TOGETHER_US for each in self.preempted[-3:]
+        ):
+            self.preempted.append(at)
+
+    def want(self, gpus: Gpus, at: int) -> None:
+        if gpus != self.wants:
+            since = self.wants_since or 0
+            if self.wants and since < at:
+                self.waiting.append(Period(since, at, self.wants))
+            self.wants, self.wants_since = gpus, max(since, at)
+
+    def take_over(self, other: "Accounts") -> None:
+        self.preempted += other.preempted
+        self.allocated += other.allocated
+        self.lost += other.lost
+        self.unknown = tuple(sorted({*self.unknown, *other.unknown}))
+
+    def copy(self) -> "Accounts":
+        periods = [*self.allocated], [*self.lost], [*self.waiting]
+        return Accounts([*self.preempted], *periods, self.unknown, self.wants, self.wants_since)
+
+
+def _extend(periods: list[Period], new: Period) -> None:
+    """The Pods of a gang on one node often have the same period, and then share one."""
+    last = periods[-1] if periods and not new.claim else None
+    if last is not None and last.node == new.node and replace(last, gpus=new.gpus) == new:
+        periods[-1] = replace(new, gpus=last.gpus + new.gpus)
+    else:
+        periods.append(new)
+
 
 _JOB: Final = BatchJobReader.declared.name
 

@@ -1,12 +1,18 @@
-"""The interface of an actuator, which carries out logged decisions by requests to the API server."""
+"""What all actuators share, which carry out logged decisions: their interface, and the last check."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol
+from functools import partial
+from typing import TYPE_CHECKING, Final, Protocol
 
-from ganger.domain.log.events import Event, Payload
+from ganger.domain.kube.resources import PODS
+from ganger.domain.log.events import Event, Payload, PodAssumed, PodEvicted
+from ganger.domain.nodes.plugins.plugin import NodeFilter
+from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -41,3 +47,52 @@ class Actuator(Protocol):
 
     def close(self) -> None:
         """The leader's term has ended. No turn follows."""
+
+
+# Whether a decision is still valid when it is carried out. The API server checks none of this.
+
+
+_NODE_FILTERS: Final = ("NodeUnschedulable", "TaintToleration", "NodeAffinity")
+
+
+def node_problem(state: State, pod: Pod) -> str | None:
+    """Why the node of the assumed `pod` cannot take it any more; None if it can."""
+    name = str(pod.node)
+    if name not in state.nodes:
+        return f'node "{name}" not found'
+    node, shape, profile = state.nodes.facts(name), pod.spec.shape, state.profile_for([pod])
+    for plugin in map(filter_named, filter(profile.filters_by, _NODE_FILTERS)):
+        if isinstance(plugin, NodeFilter) and plugin.rules_out(node, shape):
+            return f"node {name} no longer takes Pod {pod.key}: {plugin.reason}"
+    if profile.filters_by("NodeResourcesFit"):
+        used = state.nodes.used(name)
+        from_devices = {request.resource for request in state.served_by_devices(pod.spec)}
+        for resource in (PODS, *(resource for resource, _ in shape.requests)):
+            allocatable = int(node.allocatable.get(resource, 0))
+            if used[resource] > allocatable and (allocatable or resource not in from_devices):
+                return f"node {name} no longer takes Pod {pod.key}: Insufficient {resource}"
+    return None
+
+
+def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
+    """A sentence on a group of the assumed `pods` that would stay below its minimum; None if none would."""
+    leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
+    chains = [chain for chain in map(state.root_of, leaves) if chain.flaw is None]
+    groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
+    for group in groups.values():
+        if not state.forest.tree(group).has_minimum(partial(_members, state)):
+            return f"{group.kind} {group.key} has lost members before they were bound"
+    return None
+
+
+def _members(state: State, leaf: str) -> int:
+    """The Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
+    bound, lacks = state.members_of(leaf).bound, state.gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
+    followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
+    return len(bound) + followers
+
+
+def decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:
+    """The newest event of this `kind` about `pod`; None if the log was cut after it."""
+    history = cluster.log.history(pod.subject, newest_first=True)
+    return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)

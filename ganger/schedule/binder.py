@@ -18,9 +18,8 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
 from ganger.domain.state.state import State
-from ganger.schedule.actuator import TurnContext
+from ganger.schedule.actuator import TurnContext, decision_about, missing_members, node_problem
 from ganger.schedule.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
-from ganger.schedule.last_check import decision_about, missing_members, node_problem
 from ganger.schedule.pod_requests import BIND, CHECK, PodRequests, binding_refused
 from ganger.schedule.requests import ServerAnswer
 

@@ -20,9 +20,8 @@ from ganger.domain.log.events import Deletion, Payload, PodEvicted, PodNominated
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.schedule.actuator import TurnContext
+from ganger.schedule.actuator import TurnContext, decision_about
 from ganger.schedule.disruptions import is_disrupted, is_disrupted_by_others, is_victim
-from ganger.schedule.last_check import decision_about
 from ganger.schedule.pod_requests import CHECK, PodRequests, binding_refused
 from ganger.schedule.requests import ServerAnswer
 

@@ -17,9 +17,8 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 import msgspec
 
 from ganger.sources.api_server.client import seconds_to_wait
-from ganger.sources.api_server.connection_problems import problem_with
 from ganger.sources.api_server.credentials import Credentials
-from ganger.sources.api_server.errors import ClusterError
+from ganger.sources.api_server.errors import ClusterError, problem_with
 from ganger.sources.api_server.kubeconfig import Access
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.api_server.tls import tls_context

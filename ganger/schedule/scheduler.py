@@ -1,36 +1,98 @@
 """A replica of the scheduler: it waits as a standby until it is the leader, and then schedules."""
 
 import logging
+import math
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from threading import Event as Flag
+from typing import Final
+
+from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
-from ganger.domain.log.events import Keep, SchedulerConfigured
+from ganger.domain.kube.profile import DEFAULT_PROFILE
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log.events import (
+    BindingCompleted,
+    BindingFailed,
+    Event,
+    Keep,
+    Payload,
+    PodStuck,
+    SchedulerConfigured,
+)
+from ganger.domain.state.gpu.stuck import newly_stuck
+from ganger.domain.state.state import State
+from ganger.record.arrivals import Arrival
 from ganger.record.clock_check import ClockCheck
 from ganger.record.handover import LOOK_S, SchedulerRole
 from ganger.record.obstacles import STARTING, Obstacle, obstacle_of
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, Recorder
 from ganger.record.starting_over import has_gone_back
-from ganger.record.writer import check_same_record
-from ganger.schedule.configuring import Configuring
+from ganger.record.writer import Reconciler, check_same_record
+from ganger.schedule.actuator import Actuator, TurnContext
+from ganger.schedule.binder import Binder
+from ganger.schedule.claims.claim_actuator import ClaimActuator
+from ganger.schedule.evictor import Evictor
 from ganger.schedule.figures import SchedulerFigures
 from ganger.schedule.leading import Candidate, Lead
 from ganger.schedule.name_lease import NameLease, lease_probe
 from ganger.schedule.probes import MAY_BIND, MAY_READ, Probe, binding_probe
-from ganger.schedule.requests import RequestPool
+from ganger.schedule.reconcile import Reconciling, ResourceVersions
+from ganger.schedule.requests import RequestPool, Requests
 from ganger.schedule.rights import check_rights
 from ganger.schedule.status_reporter import Because, StatusReporter
-from ganger.schedule.term import Term
 from ganger.schedule.watchdog import TRY_EVERY_S, Watchdog
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.identity import uid_of_cluster
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
+from ganger.worker.loop import LIVE, Decider
 from ganger.worker.peers import own_name
+
+# A replica puts its own configuration into the log once, and never over a change made since it started.
+#
+# So replicas with different configuration files do not keep overwriting each other.
+
+
+class Configuring:
+    """Applies `wanted` for a process that starts now. With None, the log's configuration stays."""
+
+    def __init__(self, cluster: Cluster, wanted: SchedulerConfigured | None) -> None:
+        self._cluster = cluster
+        self._wanted = wanted
+        self._at_start = cluster.state.config
+        self._has_changed = False
+        cluster.listen(self._on_events)
+
+    def due(self) -> list[SchedulerConfigured]:
+        """What a leader must commit before it decides."""
+        wanted, found = self._wanted, self._cluster.state.config
+        if wanted is None or _effect(wanted) == _effect(found):
+            self._wanted = None
+        elif self._has_changed or found != self._at_start:  # pruning can hide a change's event
+            log.warning(
+                "the configuration has changed since this replica started, so it keeps that of the log, "
+                "with the policy %s; restart it to apply its own",
+                found.policy,
+            )
+            self._wanted = None
+        return [] if self._wanted is None else [self._wanted]
+
+    def _on_events(self, _: State, events: Sequence[Event]) -> None:
+        if self._wanted is not None and any(isinstance(each.payload, SchedulerConfigured) for each in events):
+            self._has_changed = True
+
+
+def _effect(config: SchedulerConfigured) -> object:
+    """Equal for configurations that decide alike. In a real cluster, only `--name` chooses the Pods."""
+    profiles = {name: config.profile(name) for name in config.scheduler_names}
+    own = {name: profile for name, profile in profiles.items() if profile != DEFAULT_PROFILE}
+    return replace(config, scheduler_names=(), profiles=()), own
+
 
 log = logging.getLogger("ganger.recorder")
 
@@ -182,3 +244,138 @@ class Replica:
     def _wake(self) -> None:
         if (recorder := self._recorder) is not None:
             recorder.wake()
+
+
+# One term of a leader: in each turn of the recorder's loop, it makes decisions and runs the actuators.
+
+
+_SOONEST_US: Final = SECOND // 200
+
+
+def actuators(reporter: StatusReporter) -> list[Actuator]:
+    """New actuators, in the order of their turns."""
+    claims = ClaimActuator()
+    return [
+        # Evictions and bindings come before status and Events.
+        Evictor(),
+        claims,
+        Binder(claims.prepare),
+        reporter,
+    ]
+
+
+class Term:
+    """The SchedulerHook of a replica, with its decider and actuators, for as long as it has `lead`."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        role: SchedulerRole,
+        lead: Lead,
+        requests: Requests,
+        name: NameLease,
+        reporter: StatusReporter,
+        *,
+        configuring: Configuring,
+    ) -> None:
+        self.role = role
+        self.epoch = lead.lease.epoch
+        self.reconciler: Reconciler = Reconciling
+        self._cluster = cluster
+        self._lead = lead
+        self._requests = requests
+        self._name_lease = name
+        self._configuring = configuring
+        self._figures = reporter.figures
+        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=reporter.figures.timed)
+        self._versions = ResourceVersions()
+        self._stuck_pods = StuckPods()
+        self._actuators = actuators(reporter)
+        self._unseen_events: dict[int, list[Event]] = {}
+        """By index of the actuator: the events since its last turn; no entry before its first turn."""
+        cluster.listen(self._on_events)
+
+    def close(self) -> None:
+        """Stop listening to the log, and close the actuators. No turn follows."""
+        self._cluster.unlisten(self._on_events)
+        for actuator in self._actuators:
+            actuator.close()
+
+    def note(self, arrivals: Sequence[Arrival]) -> None:
+        """Keep the resourceVersions of `arrivals`, and renew the Lease. Raises StaleEpoch and NameTaken."""
+        self._lead.check()
+        self._versions.note(arrivals)
+        if self._lead.holds():
+            self._name_lease.keep(self._cluster.state.config)
+
+    def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
+        """Make the decisions that are due, and give each actuator a turn.
+
+        Returns the seconds until the next decision is due, or the Obstacle that keeps this replica from
+        acting.
+        """
+        if obstacle := self._lead.obstacle() or self._name_lease.obstacle():
+            return obstacle
+        cluster = self._cluster
+        with cluster.lock:
+            configured = self._configuring.due()
+        if configured:
+            commit(configured)
+        with cluster.lock:
+            stuck = self._stuck_pods.due(cluster.state, cluster.clock.now())
+        if stuck:
+            commit(stuck)
+        with cluster.lock:
+            position_before = cluster.position
+            self._decider.decide_due()
+        # The lease may have expired during any step, so it is checked again before each actuator.
+        for index, actuator in enumerate(self._actuators):
+            if obstacle := self._lead.obstacle():
+                return obstacle
+            with cluster.lock:
+                events, is_first = self._unseen_events.get(index, []), index not in self._unseen_events
+                now = cluster.clock.now()
+                facts = actuator.turn(
+                    TurnContext(cluster, now, events, is_first, self._versions.of, self._requests)
+                )
+                self._unseen_events[index] = []
+            if facts:
+                commit(facts)
+        if cluster.position != position_before:  # the new events may cause more work
+            return 0
+        due, now = self._decider.next_decision(), cluster.clock.now()
+        return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
+
+    def _on_events(self, _: State, events: Sequence[Event]) -> None:
+        for unseen in self._unseen_events.values():
+            unseen += events
+        for event in events:
+            if isinstance(event.payload, BindingCompleted | BindingFailed):
+                self._figures.doubts_bindings = isinstance(event.payload, BindingFailed)
+
+
+# Keeps the last moment of a terminating Pod from counting as stuck.
+#
+# A kubelet removes a Pod that has stopped by a second delete, with a grace period of 0. The watch can show
+# that grace period just before the removal. A Pod that has used much of its first grace period then looks
+# overdue.
+
+
+REMOVED_WITHIN_US: Final = SECOND
+
+
+class StuckPods:
+    def __init__(self) -> None:
+        self._since_us: dict[str, int] = {}
+        """By uid: since when a Pod has looked stuck."""
+
+    def due(self, state: State, now: int) -> list[PodStuck]:
+        """`newly_stuck`, but a Pod without a grace period gets a moment for its removal."""
+        stuck = newly_stuck(state, now)
+        self._since_us = {each.uid: self._since_us.get(each.uid, now) for each in stuck}
+        return [each for each in stuck if not self._may_be_removed(state, each, now)]
+
+    def _may_be_removed(self, state: State, stuck: PodStuck, now: int) -> bool:
+        deletion = state.pods[stuck.pod].deletion
+        has_no_grace = deletion is not None and deletion.grace == 0
+        return has_no_grace and not stuck.unreachable and now < self._since_us[stuck.uid] + REMOVED_WITHIN_US

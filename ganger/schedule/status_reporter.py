@@ -8,7 +8,9 @@ binder.
 import logging
 import math
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache
 from itertools import islice
 from typing import Final, TypeAlias
 
@@ -21,19 +23,21 @@ from ganger.domain.kube.messages import (
     preempted_by,
     successfully_assigned,
 )
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Group, Pod
+from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
+from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.state.gpu.services import replicas_of
+from ganger.domain.state.gpu.vacancies import stuck_members
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.figures import SchedulerFigures
-from ganger.schedule.group_status import wanted_of_group
 from ganger.schedule.kube_events import EventWriter
-from ganger.schedule.new_reservations import NewReservations
 from ganger.schedule.outdated_statuses import MOST_A_TURN, OutdatedStatuses
-from ganger.schedule.pod_status import ignored_topology, wanted_of
-from ganger.schedule.short_gangs import ShortGangs
+from ganger.schedule.pod_status import ignored_topology, wanted_of, wanted_of_group
 from ganger.schedule.status_patches import StatusPatches
 from ganger.worker.cluster import Cluster
 
@@ -308,3 +312,136 @@ def with_cause(message: str, cause: str) -> str:
 
 def _is_ours(state: State, pod: Pod) -> bool:
     return pod.spec.scheduler in state.schedules
+
+
+# Finds the reservations that have begun, and writes the notes of their Events NodesHeld and RoomKept.
+#
+# Some reservations have no event in the log. So each turn looks at all reservations, which is cheap while
+# nothing changes. The notes name no node and no other job.
+
+
+_HELD, _KEPT = What("NodesHeld", "Normal", "Scheduling"), What("RoomKept", "Normal", "Scheduling")
+
+
+class NewReservations:
+    """A reservation is not new if it moves, nor if it comes back for the same wait."""
+
+    def __init__(self) -> None:
+        self._last: Sequence[Reservation] = ()
+        self._since_us: dict[tuple[str, Purpose], int] = {}
+
+    def notes(self, state: State, now: int) -> Iterator[tuple[Pod, What, str]]:
+        """The Events for the reservations that have begun since the last call."""
+        found = reservations(state, now)
+        if found is self._last:
+            return
+        lasting, before = {(each.entity, each.purpose) for each in self._last}, self._since_us
+        self._last = found
+        self._since_us = {name: since for name, since in before.items() if name[0] in state.queue.entities}
+        for each in found:
+            name = each.entity, each.purpose
+            self._since_us[name] = each.since_us
+            if name not in lasting and before.get(name) != each.since_us:
+                what, note = _event_for(state, each)
+                yield from ((pod, what, note) for pod in _pods_of(state, each.entity))
+
+
+def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
+    count = len(reservation.nodes)
+    nodes = "1 node" if count == 1 else f"{count} nodes"
+    if reservation.purpose is Purpose.LONG_WAIT:
+        return _HELD, (
+            f"Reserving {nodes} for this job, which has waited since {rfc3339(reservation.since_us)}. "
+            "Other jobs of its priority or less cannot take the capacity that it needs there, "
+            "unless their deadline comes before that capacity is expected to be free."
+        )
+    is_lost = reservation.purpose is Purpose.LOST_MEMBER
+    whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"
+    if reservation.entity in state.gpu.lost_replicas:
+        kind, _, name = reservation.entity.split("/")
+        whom = f"the next Pod of {kind} {name}"
+    until = "" if reservation.until_us is None else f", until {rfc3339(reservation.until_us)}"
+    return _KEPT, f"Reserving capacity on {nodes} for {whom}{until}."
+
+
+def _pods_of(state: State, name: str) -> list[Pod]:
+    if (
+        name in state.gpu.lost_replicas
+    ):  # one Pod is enough: a rollout would repeat the Event for each replica
+        bound, pending = replicas_of(state, name)
+        return [state.pods[key] for key in sorted(pending or bound)[:1]]
+    kind, _, key = name.partition("/")
+    entity = state.queue.entities.get(name)
+    pods = [
+        *(() if entity is None else state.pending_of(entity)),
+        *(() if kind == "Pod" else state.bound_below(kind, key)),
+    ]
+    return [pod for pod in pods if pod.deletion is None and pod.spec.scheduler in state.schedules]
+
+
+# Finds the gangs that are short: some members are bound, but fewer than the minimum.
+#
+# If no member is pending, members that have succeeded count too. Stuck members do not. A gang is not
+# evaluated while other members are being bound or deleted, or while capacity is reserved for followers.
+
+
+LOOK_AFTER_US: Final = SECOND
+"""Changes are collected for this long, since counting the Pods that have succeeded looks at all Pods."""
+
+
+class ShortGangs:
+    """`sentences` has a message for each short gang, by the subject of its root group."""
+
+    def __init__(self) -> None:
+        self.sentences: dict[str, str] = {}
+        self._uids: dict[str, str] = {}
+        """Of the groups in `sentences`, since a new gang can have the name and the sentence of an old one."""
+        self._suspects: dict[str, None] = {}
+        self._due_us = 0
+
+    def suspect(self, state: State, group: str, now: int) -> None:
+        """Plan a check of the gang of the PodGroup `group`, since the group or a member has changed."""
+        if not self._suspects:
+            self._due_us = now + LOOK_AFTER_US
+        self._suspects[state.forest.entity_name(group)] = None
+
+    def changes(self, state: State, now: int) -> list[str]:
+        """The gangs whose sentence is new or gone."""
+        if not self._suspects or now < self._due_us:
+            return []
+        names, self._suspects = list(self._suspects | dict.fromkeys(self.sentences)), {}
+        succeeded = cache(
+            lambda: Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
+        )
+        awaiting_followers = {
+            each.entity for each in reservations(state, now) if each.purpose is Purpose.FOLLOWERS
+        }
+        changed = []
+        for name in names:
+            if name in awaiting_followers:  # the reservation can expire without an event, so check again
+                self._suspects[name], self._due_us = None, now + LOOK_AFTER_US
+                continue
+            root, sentence = state.group_of(name), ""
+            pods = [] if root is None or root.parent else state.bound_below(root.kind, root.key)
+            pods = [pod for pod in pods if pod.key not in state.gpu.setbacks.stuck]
+            if any(pod.assumed is not None or pod.deletion is not None for pod in pods):
+                continue
+            if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
+                tree = state.forest.tree(root)
+                count = _count(state, tree, Counter())
+                if count < root.min_count and name not in state.queue.entities:  # it may be finishing
+                    count = _count(state, tree, succeeded())
+                if count < root.min_count:
+                    parts = "Pods" if root.kind == POD_GROUP else "groups"
+                    sentence = f"the gang is below its minimum: {count} of {root.min_count} {parts} are bound"
+            uid = root.uid if root is not None and sentence else ""
+            if (sentence, uid) != (self.sentences.pop(name, ""), self._uids.pop(name, "")):
+                changed.append(name)
+            if sentence:
+                self.sentences[name], self._uids[name] = sentence, uid
+        return changed
+
+
+def _count(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
+    stuck = stuck_members(state)
+    return tree.toward_minimum(lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf])

@@ -4,6 +4,7 @@ Each scenario has its own stream, and uses admission, log, reducer and worker in
 described in tests/conformance/README.md.
 """
 
+import re
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -17,6 +18,7 @@ from ganger.domain.admission.documents import read_documents
 from ganger.domain.describing.queue_listing import order_at
 from ganger.domain.errors import GangerError, NotFound, Refused
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
+from ganger.domain.kube.messages import NOT_HELPFUL
 from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
 from ganger.history.times.moments import span_of
@@ -26,7 +28,6 @@ from ganger.simulate.expected_claims import (
     check_selected_node,
     check_volume,
 )
-from ganger.simulate.recorded_texts import loose, translated
 from ganger.store.engine import Store
 from ganger.store.files.compression import read_whole
 from ganger.why.question import why
@@ -483,3 +484,39 @@ def _object(kind: str, name: str) -> tuple[Kind, str]:
 def _messages(shown: Mapping[str, Any] | None) -> str:
     conditions = (shown or {}).get("status", {}).get("conditions", ())
     return "\n".join(each["message"] for each in conditions if "message" in each)
+
+
+# Compares the texts of conditions with those that were recorded from kube-scheduler 1.37.2.
+#
+# ganger writes a few of them differently on purpose. docs/compatibility.md has the reasons.
+
+
+_ONE_PLACEMENT = "pod group is unschedulable, 0/1 placements are available, first placement status: "
+_DEALLOCATION = ", deallocation and deletion of ResourceClaims completed"
+_NOT_FOUND = re.compile(r"^(0/(\d+) nodes are available: .*\.) not found$")
+
+
+def translated(recorded: str, *, plain: bool) -> str:
+    """`recorded` as it is compared. `plain`: its group has no topology constraint and no parent."""
+    text = as_ganger(recorded, plain=plain)
+    return text if plain else loose(text)
+
+
+def as_ganger(recorded: str, *, plain: bool) -> str:
+    """`recorded` as ganger writes it.
+
+    ganger names placements only for a group that is not `plain`. It does not say that no claims were given
+    back, and says once what preemption found. Where PreFilter has refused a single Pod, it writes what
+    preemption found in place of `not found`.
+    """
+    text = recorded.replace(_ONE_PLACEMENT, "") if plain else recorded
+    text = text.replace(_DEALLOCATION, "")
+    text = _NOT_FOUND.sub(rf"\1 preemption: 0/\2 nodes are available: \2 {NOT_HELPFUL}.", text)
+    return re.sub(r"(, pod group preemption: .+?)\1+$", r"\1", text)
+
+
+def loose(text: str) -> str:
+    """`text` without what ganger adds for trees: which group pulled which down, what the minimum is of."""
+    text = re.sub(r'(?:parent|ancestor) composite pod group "[^"]*" is unschedulable: ', "", text)
+    text = text.replace("minGroupCount (", "minCount (")
+    return re.sub(r"(pod group is unschedulable, )\1+", r"\1", text)

@@ -10,7 +10,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
-from ganger.report.waits import percentile
+from ganger.report.totals import percentile
 from ganger.simulate.job_controller import JobController, SimulatedJob, uids
 from ganger.simulate.trace_jobs import Job, priority_class
 from ganger.simulate.traces import Trace

@@ -1,1 +1,1 @@
-"""Objects as kubectl prints them: columns, their words, JSON and YAML."""
+"""Objects as kubectl prints them: columns, their words, JSON and YAML. Start with `printer_columns.py`."""

@@ -1,4 +1,4 @@
-"""A drain in a fork: evicts Pods as their budgets allow, and makes those with a controller again.
+"""Evictions from nodes in a fork: a drain, which keeps to budgets, and a new NoExecute taint.
 
 kubectl lists the Pods of a node once, and asks for each eviction until it is granted. The API server grants
 one while the budget of the Pod has more healthy Pods than it needs. So a budget is spent Pod by Pod, and
@@ -7,7 +7,7 @@ pkg/registry/core/pod/storage/eviction.go.
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from msgspec import Raw
@@ -15,6 +15,7 @@ from msgspec import Raw
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.node_selectors import selects
+from ganger.domain.kube.taints import NO_EXECUTE, tolerated, written
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import number_of
 from ganger.domain.log.envelope import canonical
@@ -227,3 +228,30 @@ def _needed(fork: Fork, before: State, budget: DisruptionBudget) -> int:
     status = (fork.cluster.new_batch().get("PodDisruptionBudget", budget.key) or {}).get("status") or {}
     lacking = max(0, status.get("desiredHealthy", 0) - status.get("currentHealthy", 0))
     return _healthy(budget, before) - (budget.observed.allowed or -lacking)
+
+
+# Pods that Kubernetes would evict because of a new NoExecute taint. Here they stay.
+
+
+class TaintEviction(WhatIfPart, frozen=True, kw_only=True):
+    """`pods` run on `node` and do not tolerate its new `taint`, which is written as in kubectl."""
+
+    node: str
+    taint: str
+    pods: tuple[str, ...]
+
+
+def taint_evictions(before: State, after: State, nodes: Iterable[str]) -> Iterator[TaintEviction]:
+    """The evictions for taints that `nodes` have in `after` but not in `before`."""
+    for node in nodes:
+        old = before.nodes.facts(node).taints if node in before.nodes else ()
+        for taint in after.nodes.facts(node).taints:
+            if taint.effect != NO_EXECUTE or taint in old:
+                continue
+            pods = tuple(
+                pod.key
+                for pod in after.pods.values()
+                if pod.node == node and not pod.terminal and not tolerated(taint, pod.spec.shape.tolerations)
+            )
+            if pods:
+                yield TaintEviction(node=node, taint=written(taint), pods=pods)

@@ -20,7 +20,7 @@ from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.queues.kueue.reading import has_queues
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_turns import case_in

@@ -17,7 +17,7 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.case import Case

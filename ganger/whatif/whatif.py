@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import not_watched_at
 from ganger.history.times import moments
@@ -29,18 +29,16 @@ from ganger.whatif.affected_jobs import (
     job_differences,
     jobs_by_entity,
 )
-from ganger.whatif.drain import Drain, DrainOutcome
+from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, taint_evictions
 from ganger.whatif.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of
 from ganger.whatif.forking.outcomes import OutcomeTracker, WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum, below_minimum
-from ganger.whatif.held_gangs import HeldOutcome, held_outcomes
 from ganger.whatif.kueue_turns import case_beside
 from ganger.whatif.new_objects import admit_new
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
-from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
+from ganger.whatif.still_waiting import HeldOutcome, StillWaiting, WaitingForCause, WaitingJobs, held_outcomes
 from ganger.whatif.submissions import Submission, release, submit
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.taint_evictions import TaintEviction, taint_evictions
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 

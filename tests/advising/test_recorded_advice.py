@@ -9,7 +9,7 @@ from ganger.domain.kube.messages import GATED_MESSAGE
 from ganger.domain.log.events import DIFFERS, Advised
 from ganger.domain.state.conditions import pod_messages
 from ganger.replay.replay import StoredLog, replay
-from ganger.simulate.recorded_texts import loose, translated
+from ganger.simulate.scenarios import loose, translated
 from ganger.store.engine import Store
 from support.running.advising import Advising
 from support.running.observed import FOREIGN, NATIVE, RECORDINGS, FirstRefusal, first_refusals, read_changes

@@ -7,8 +7,8 @@ import pytest
 from ganger.plan.file_load import load_of_file
 from ganger.plan.load import CannotPlan
 from ganger.plan.node_pool import with_nodes_like
+from ganger.plan.queues.files import queue_sets
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.sets import queue_sets
 
 GPU = "nvidia.com/gpu"
 JOBS = "job,queue,submit_s,duration_s,gpu,cpu_milli\na,birch,0,600,4,1500\n"

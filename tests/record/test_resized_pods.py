@@ -8,7 +8,7 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.kept.kept_objects import whole
 from ganger.record.writer import Keep, RecordWriter
-from ganger.sources.api_server.watched_pods import pod_in
+from ganger.sources.api_server.watches import pod_in
 from ganger.store.engine import Store
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster

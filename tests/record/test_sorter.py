@@ -9,9 +9,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.observing.observer import Observation
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
-from ganger.record.dependencies import JOBS
-from ganger.record.sorter import HOLD_S, MOST_BYTES, SHORT_HOLD_S, TICK_S, Sorter
-from ganger.sources.api_server.watched_pods import pod_in
+from ganger.record.sorter import HOLD_S, JOBS, MOST_BYTES, SHORT_HOLD_S, TICK_S, Sorter
+from ganger.sources.api_server.watches import pod_in
 from ganger.testing.manifests import pod
 from real_cluster.cluster import gang_labels
 

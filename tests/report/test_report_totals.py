@@ -14,8 +14,7 @@ from ganger.plan.waits import wait_seconds
 from ganger.report.report import report_of
 from ganger.report.rows import Capacity, JobRow, Period, Projection
 from ganger.report.summary import summary_of
-from ganger.report.totals import GROUPINGS
-from ganger.report.waits import size_of
+from ganger.report.totals import GROUPINGS, size_of
 from support.suite.rounds import rounds
 
 H = 3600 * SECOND

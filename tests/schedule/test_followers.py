@@ -18,8 +18,8 @@ from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.last_check import missing_members
-from ganger.schedule.short_gangs import ShortGangs
+from ganger.schedule.actuator import missing_members
+from ganger.schedule.status_reporter import ShortGangs
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster

@@ -4,7 +4,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.gpu.stuck import newly_stuck
-from ganger.schedule.stuck_pods import REMOVED_WITHIN_US, StuckPods
+from ganger.schedule.scheduler import REMOVED_WITHIN_US, StuckPods
 from support.objects.build import START
 from tests.schedule.test_rules import Scheduled, pod
 

@@ -13,7 +13,7 @@ from ganger.plan.load import load_of_trace
 from ganger.plan.recorded_load import load_of_store
 from ganger.plan.run import run_load
 from ganger.report.projection import projection_of
-from ganger.report.waits import percentile
+from ganger.report.totals import percentile
 from ganger.simulate.simulate import Waits, simulate
 from ganger.simulate.trace_jobs import GPU, Job
 from ganger.simulate.traces import Trace

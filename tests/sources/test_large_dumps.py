@@ -16,7 +16,7 @@ from ganger.domain.workloads.kept.kept_objects import plain, whole
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.sources.saved import limits
-from ganger.sources.saved.yaml_items import read_quickly
+from ganger.sources.saved.yaml_objects import read_quickly
 from ganger.store.engine import open_store
 from ganger.store.errors import TooLarge
 from ganger.testing.manifests import group, node, pod

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.read_kinds.keeping import picked
-from ganger.whatif.immutable_fields import as_updated
+from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.read_edits import declared_for
 from support.commands.cli_world import Ganger

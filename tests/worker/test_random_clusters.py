@@ -17,8 +17,7 @@ import pytest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.simulate.recorded_texts import as_ganger, loose, translated
-from ganger.simulate.scenarios import read_scenario, run_scenario
+from ganger.simulate.scenarios import as_ganger, loose, read_scenario, run_scenario, translated
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

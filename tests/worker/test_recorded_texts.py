@@ -13,7 +13,7 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.simulate.recorded_texts import loose, translated
+from ganger.simulate.scenarios import loose, translated
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.worker.clocks import START, VirtualClock

@@ -13,7 +13,6 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_objects import MOST_OWNERS
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preference_in
-from ganger.domain.workloads.foreign.stages import Stage, stages_in
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
 from ganger.domain.workloads.jobs.registry import READER_OF
@@ -24,10 +23,42 @@ from ganger.domain.workloads.kept.kept_objects import (
     KeptPod,
     KeptSchedulingGroup,
     Source,
+    whole,
 )
 from ganger.domain.workloads.kept.required_topologies import Required, required_of_job
 from ganger.domain.workloads.read_kinds.keeping import as_json
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+
+_QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
+
+
+class Stage(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """`size` Pods that are made at once. The fields and their order are in users' stores.
+
+    A later stage has `jobs`: `Job/train-workers` if it begins with the Pods of `Job/train-workers-0`.
+    """
+
+    size: int
+    jobs: str = ""
+
+
+def stages_in(kind: str, metadata: KeptMetadata, source: Source) -> tuple[Stage, ...]:
+    """Empty if a job makes all its Pods at once, cannot be in a queue, or is invalid. `why` tells of that."""
+    if not metadata.owner_references and _QUEUE_LABEL not in (metadata.labels or ()):
+        return ()
+    reader, manifest = READER_OF[kind], whole(source)
+    try:
+        facts = reader.facts(manifest)
+        if facts.order is None or facts.order.needs_only_node:
+            return ()
+        roles = reader.reserved(manifest, facts)
+    except ValueError:
+        return ()
+    return tuple(
+        Stage(role.number, f"Job/{metadata.name}-{role.name}" if role.name in facts.order.later else "")
+        for role in roles
+    )
+
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
 _SET: Final = LeaderWorkerSetReader.declared.name

@@ -23,12 +23,16 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.unchecked_names import as_name
-from ganger.domain.observing.gangs.default_groups import DefaultGroups, group_of_job_pod
+from ganger.domain.observing.gangs.default_groups import (
+    DefaultGroups,
+    GroupChange,
+    WorkloadGroups,
+    group_of_job_pod,
+)
 from ganger.domain.observing.gangs.gang_members import maker_of
 from ganger.domain.observing.gangs.gang_terms import GangTerms
 from ganger.domain.observing.gangs.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
 from ganger.domain.observing.gangs.present_pods import PresentPod, PresentPods, present_in
-from ganger.domain.observing.gangs.workload_groups import GroupChange, WorkloadGroups
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.known_objects import KnownObjects
 from ganger.domain.state.gating import GANG_NAME

@@ -1,1 +1,4 @@
-"""The objects that other systems would make for a job which is submitted."""
+"""The objects that other systems would make for a job which is submitted.
+
+`kueue.py` and `gangs.py` make one kind each.
+"""

@@ -1,20 +1,23 @@
 """The Pods that a job has yet to create, and what its controllers were told when they tried."""
 
+import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.priority import default_class
 from ganger.domain.errors import BadRequest
+from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.as_created import as_created
-from ganger.domain.workloads.creation.job_events import events_of_job
 from ganger.domain.workloads.creation.refusals import CreationRefusal, creation_refusal
 from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.read_kinds.objects import objects_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 
@@ -88,3 +91,23 @@ def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
     words = (part.facts.operator_status for part in job.parts if part.facts and not part.facts.has_ended)
     in_status = (creation_refusal(word.said) for word in words if word and word.said)
     return (*(each for each in newest if each and each.said.last >= created), *filter(None, in_status))
+
+
+# The Events about the objects of a job, without the refusals that mean nothing.
+
+
+_EXISTS: Final = re.compile(r'([a-z]+)[\w.]* "([^"]+)" already exists$')
+
+
+def events_of_job(state: State, job: JobView, uid: str) -> list[Quoted]:
+    """Those about the object with `uid` in the namespace of `job`, the newest first."""
+    every = events_about(state, job.ref.namespace, uid)
+    return [each for each in every if not _is_second_creation(job, each.message)]
+
+
+def _is_second_creation(job: JobView, message: str) -> bool:
+    """A controller with an old cache creates a part of its job twice. Each line is about one object."""
+    if not message.endswith("already exists"):
+        return False
+    own = {(plural(part.ref.kind).lower(), part.ref.name) for part in job.parts[1:]}
+    return all(found and found.groups() in own for found in map(_EXISTS.search, message.splitlines()))

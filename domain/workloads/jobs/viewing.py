@@ -1,4 +1,4 @@
-"""Puts together the view of what was asked about.
+"""A job as the checks see it, with its objects, Pods and groups, and how that view is put together.
 
 A job wants the Pods that it has and those that it lacks. So the surge of a rollout counts, and so do the
 workers that an autoscaler has added.
@@ -6,6 +6,7 @@ workers that an autoscaler has added.
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
@@ -13,10 +14,48 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers, ManifestsAt
 from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership_in
-from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, is_active
+from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.view import JobView
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
+
+__all__ = ["JobPart", "JobView"]
+
+
+class JobView(NamedTuple):
+    """What was asked about, which is `ref`: a job, or else a group or a Pod.
+
+    `parts` begin with the object that its user edits; a single Pod has none. `pods` are all that exist, also
+    those that have ended. `groups` are the roots of their trees. `wanted` is how many Pods it wants now, and
+    `needed` how many of them are enough; both are None if that is not known. `missing` are the wanted Pods
+    that do not exist. Their paths are those in the first of `parts`. A Pod that has failed or is being
+    deleted is missing, too, until it is replaced. A job that has ended lacks none.
+    """
+
+    ref: Ref
+    parts: tuple[JobPart, ...] = ()
+    pods: tuple[Pod, ...] = ()
+    groups: tuple[Group, ...] = ()
+    wanted: int | None = None
+    needed: int | None = None
+    missing: tuple[PodRole, ...] = ()
+
+    @property
+    def replicas(self) -> int | None:
+        """`wanted` without the surge of a rolling update."""
+        facts = self.parts[0].facts if self.parts else None
+        if facts is None or facts.rolling is None or self.wanted is None:
+            return self.wanted
+        return min(self.wanted, facts.rolling.replicas)
+
+    @property
+    def pending(self) -> list[Pod]:
+        """The Pods that wait for a node."""
+        return [pod for pod in self.pods if pod.node is None and not pod.terminal]
+
+    @property
+    def bound(self) -> list[Pod]:
+        """The Pods on nodes that have not ended."""
+        return [pod for pod in self.pods if pod.bound_to is not None and not pod.terminal]
 
 
 def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: Makers | None = None) -> JobView:

@@ -1,1 +1,4 @@
-"""Kinds that ganger only reads. Lists, watches, roles and redaction follow from one declaration each."""
+"""Kinds that ganger only reads. Lists, watches, roles and redaction follow from one declaration each.
+
+Start with `keeping.py`.
+"""

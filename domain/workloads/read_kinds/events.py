@@ -4,12 +4,14 @@ An object has a few slots for Events. The key of a kept Event is made of the obj
 Events about an object are found without a search, and there cannot be more.
 """
 
+import re
 from typing import Any, Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
 from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
 
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),
@@ -48,3 +50,21 @@ def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:
     found = (each | {"by": each["by"] or _UNNAMED} for each in kept_events(state, namespace, uid))
     said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
     return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))
+
+
+# What the reason of a Kubernetes Event means. A log does not keep whether an Event is `Normal`.
+
+
+OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
+SUCCESSES: Final = frozenset({"ProvisioningSucceeded", PULLED, PULLING, "SuccessfulAttachVolume"})
+PROGRESS: Final = SUCCESSES - {PULLING} | {STARTED}
+"""Each ends the warnings about its object before it."""
+ROUTINE: Final = OF_AUTOSCALERS | SUCCESSES | {STARTED}
+"""They are kept although they are `Normal`, and are no evictions."""
+
+_EVICTION: Final = re.compile(r"Evict|Preempt(?:ed)?$|Reclaim(?:ed)?$")
+
+
+def is_eviction(reason: str, message: str) -> bool:
+    """Some schedulers report one as `Normal`. The taint manager takes one back under the same reason."""
+    return _EVICTION.search(reason) is not None and not message.startswith("Cancelling")

@@ -102,3 +102,12 @@ GANG_QUEUE_KINDS: Final = (
     KAI_POD_GROUP,
     KAI_TOPOLOGY,
 )
+
+
+# The request by which KAI's scheduler hands a Pod to its binder. It has the name of the Pod.
+
+
+BIND_REQUEST: Final = ReadKind(
+    Kind(name="BindRequest", group="scheduling.run.ai", versions=("v1alpha2",), plural="bindrequests"),
+    fields(spec=fields(names="selectedNode"), status=fields("phase", reason=Value.TEXT)),
+)

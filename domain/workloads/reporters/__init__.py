@@ -1,1 +1,4 @@
-"""Programs that report on Pods. The words of each are parsed in its module, and nowhere else."""
+"""Programs that report on Pods. The words of each are parsed in its module, and nowhere else.
+
+Start with `kubelet.py`.
+"""

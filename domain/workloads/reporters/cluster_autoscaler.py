@@ -1,14 +1,35 @@
-"""What Cluster Autoscaler says of a Pod.
+"""What Cluster Autoscaler says of a Pod, and the types for the answer of any autoscaler of nodes.
 
 Source: its processors, status/eventing_scale_up_processor.go and provreq/pods_filter.go.
 """
 
 import re
-from typing import Final
+from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import named
-from ganger.domain.workloads.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
+
+
+class ScaleUpObstacle(NamedTuple):
+    """Why no node is added, and what a user does about it. Both are ganger's words."""
+
+    why: str
+    remedy: str
+
+
+class ScaleUpAnswer(NamedTuple):
+    """`coming` says what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`.
+
+    `node` is the Node that it means, if that has registered. It can be an old one. `claim` is its NodeClaim.
+    """
+
+    autoscaler: str
+    said: Quoted
+    coming: str = ""
+    obstacles: tuple[ScaleUpObstacle, ...] = ()
+    node: str = ""
+    claim: str = ""
+
 
 _NAME: Final = "Cluster Autoscaler"
 _GROWS: Final = re.compile(r"\{(\S+) (\d+)->(\d+) \(max: \d+\)\}")

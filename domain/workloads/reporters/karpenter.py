@@ -6,7 +6,7 @@ from typing import Final
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import named
-from ganger.domain.workloads.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
+from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 
 CLAIM_EVENTS: Final = "default"
 """The namespace of the Events about NodeClaims, which have none themselves."""

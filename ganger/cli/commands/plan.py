@@ -231,7 +231,7 @@ def _compared(
     and whether they are as recorded.
     """
     from ganger.plan.plan import RunName
-    from ganger.plan.queues.sets import own_queues, queue_sets
+    from ganger.plan.queues.files import own_queues, queue_sets
 
     own = own_queues(load)
     loads = queue_sets(load, queues or (own or "none",), note)

@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.plan.queues.sets import RECORDED
+from ganger.plan.queues.files import RECORDED
 from ganger.plan.run import Run
 from ganger.plan.waits import GroupWaits
 

@@ -19,13 +19,12 @@ from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.whatif.admissions import WorkloadOutcome
 from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
-from ganger.whatif.drain import DrainOutcome
+from ganger.whatif.drain import DrainOutcome, TaintEviction
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.whatif.gangs_below_minimum import BelowMinimum
-from ganger.whatif.held_gangs import HeldOutcome
 from ganger.whatif.start_gate import about_others, admission_of
+from ganger.whatif.still_waiting import HeldOutcome
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.taint_evictions import TaintEviction
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
 
 NO_JOB = "Cannot tell whether a job would start: no job was found among the manifests of -f"

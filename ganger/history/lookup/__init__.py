@@ -1,1 +1,1 @@
-"""Finds the objects that people mean by a name, also deleted ones."""
+"""Finds the objects that people mean by a name, also deleted ones. Start with `find.py`."""

@@ -1,1 +1,1 @@
-"""Moments and spans of time, as people write them."""
+"""Moments and spans of time, as people write them. Start with `moments.py`."""

@@ -1,1 +1,1 @@
-"""Kueue's queues in a run."""
+"""Kueue's queues in a run. Start with `kueue.py`."""

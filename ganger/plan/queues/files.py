@@ -1,14 +1,20 @@
-"""A file or folder of Kueue's objects, which replace those of the same name in a load."""
+"""The sets of queues of `--queues`: files of Kueue's objects, which replace those of a load."""
 
+import re
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import chain
 from pathlib import Path
 from typing import Final
 
+import yaml
 from msgspec.structs import replace
 
 from ganger.domain.admission import faults
-from ganger.domain.admission.documents import Document
+from ganger.domain.admission.api_types.go_types import as_plain
+from ganger.domain.admission.documents import Document, read_documents
+from ganger.domain.errors import BadRequest
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.log.envelope import canonical
 from ganger.domain.workloads.jobs.manifests import Section
@@ -16,10 +22,10 @@ from ganger.domain.workloads.queues.kueue import queues
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
 from ganger.plan.load import CannotPlan, Load, QueueChange
 from ganger.plan.queues.configuration import Configuration
-from ganger.plan.queues.documents import QueueDocuments
-from ganger.plan.queues.flavor_nodes import stranded_job
+from ganger.plan.queues.flavor_nodes import flavor_notes, on_made_nodes, stranded_job
 from ganger.plan.queues.kueue_rules import rule_faults, schema_faults
 from ganger.plan.queues.limits import never_admitted
+from ganger.plan.queues.objects import objects_over_time
 
 _READERS: Final = {
     "ClusterQueue": queues.read_cluster_queue,
@@ -179,3 +185,139 @@ class _QueueFile:
 def _meaning(document: Document) -> object:
     """Files of several teams often repeat a flavor. Such copies are one object."""
     return document.value.get("spec", {}), document.value["metadata"].get("labels", {})
+
+
+# The documents in the file or folder of `--queues`, and the line of each of their fields.
+
+
+_SUFFIXES: Final = (".yaml", ".yml", ".json")
+_OF_A_QUEUE: Final = re.compile(rf"""apiVersion["']?:\s*["']?(config\.)?{re.escape(KUEUE_GROUP)}/""".encode())
+_HOLDERS: Final = ("data", "managerConfig")
+"""The fields in which a ConfigMap, and the values of Kueue's Helm chart, have the Configuration as text."""
+
+
+class QueueDocuments:
+    """`documents` are in the order of their files. A Configuration replaces the object that has it as text.
+
+    `unread` are the files of a folder that are no manifests, and have nothing of Kueue.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.documents: list[Document] = []
+        self.unread: list[str] = []
+        self._texts: dict[str, bytes] = {}
+        try:
+            for file in _files_in(path) if path.is_dir() else [path]:
+                text = file.read_bytes()
+                try:
+                    self.documents += [
+                        one for each in self._read(text, str(file)) for one in self._opened(each)
+                    ]
+                except BadRequest:
+                    if file == path or _OF_A_QUEUE.search(text):
+                        raise
+                    self.unread.append(str(file.relative_to(path)))
+        except OSError as error:
+            raise CannotPlan(f"--queues {error.filename or path}: {error.strerror}") from error
+        if not self.documents:
+            raise CannotPlan(f"no objects found in {path}")
+
+    def place(self, document: Document, field: str = "") -> str:
+        """The file, and the line of `field` or of the nearest field above it that is there."""
+        line, text = document.line, self._texts[document.source].replace(b"\t", b" ")
+        here = document.source, document.index
+        neighbours = [each is document for each in self.documents if (each.source, each.index) == here]
+        with suppress(yaml.YAMLError, LookupError):  # also JSON that is no YAML has the line of its document
+            node = list(yaml.compose_all(text, yaml.SafeLoader))[document.index - 1]
+            steps = re.findall(r"\w+", field)
+            if any(key.value == "items" for key, _ in node.value):
+                steps = ["items", str(neighbours.index(True)), *steps]
+            for step in steps:
+                if isinstance(node, yaml.MappingNode):
+                    start, node = {key.value: (key, value) for key, value in node.value}[step]
+                elif isinstance(node, yaml.SequenceNode) and step.isdigit():
+                    start = node = node.value[int(step)]
+                else:
+                    break
+                line = start.start_mark.line + 1
+        return f"{document.source}, line {line}"
+
+    def _read(self, text: bytes, source: str) -> list[Document]:
+        self._texts[source] = text
+        return [replace(each, value=as_plain(each.value)) for each in read_documents(text, source)]
+
+    def _opened(self, document: Document) -> list[Document]:
+        inner: list[Document] = []
+        for field in _HOLDERS if document.value.get("kind") in ("ConfigMap", None) else ():
+            texts = document.value.get(field)
+            for key, text in texts.items() if isinstance(texts, dict) else ():
+                if isinstance(text, str) and _OF_A_QUEUE.search(text.encode()):
+                    inner += self._read(
+                        text.encode(), f"{document.source}, line {document.line}, {field}.{key}"
+                    )
+        return inner or [document]
+
+
+def _files_in(folder: Path) -> Iterator[Path]:
+    """Also those of its folders, but none that is hidden."""
+    for file in sorted(folder.rglob("*")):
+        is_hidden = any(part.startswith(".") for part in file.relative_to(folder).parts)
+        if file.suffix.lower() in _SUFFIXES and not is_hidden and not file.is_dir():
+            yield file
+
+
+# The sets of queues that a plan compares: their names, and what a user must know of each.
+
+
+RECORDED: Final = "recorded"
+_NONE: Final = "none"
+
+
+def own_queues(load: Load) -> str | None:
+    """The name of the set that the load has."""
+    return RECORDED if load.queues else None
+
+
+def queue_sets(load: Load, asked: Sequence[str], note: Callable[[str], None]) -> dict[str | None, Load]:
+    """The load with each set, which is `asked` for as a path, "none" or "recorded". None names no queues.
+
+    A file goes by its name, or by its path where the name could mean another set.
+    """
+    taken = Counter([_NONE, RECORDED, *(Path(each).name for each in set(asked))])
+    loads: dict[str | None, Load] = {}
+    of_files: dict[str | None, list[str]] = {}
+    for each in dict.fromkeys(asked):
+        if each == _NONE:
+            loads[None] = without_queues(load)
+        elif each == RECORDED:
+            loads[own_queues(load)] = load
+        else:
+            name = (Path(each).name if taken[Path(each).name] == 1 else "") or each
+            loads[name], of_files[name] = with_queues(load, Path(each))
+    for label, changed in loads.items():
+        for sentence in chain(of_files.get(label, ()), _notes(changed, load) if changed.queues else ()):
+            note(f"queues {label}: {sentence}")
+    return {label: on_made_nodes(changed) for label, changed in loads.items()}
+
+
+def _notes(load: Load, own: Load) -> Iterator[str]:
+    hopeless = never_admitted(load)
+    for reason, count in Counter(hopeless.values()).items():
+        job = next(load.jobs[number].name for number in hopeless if hopeless[number] == reason)
+        yield f"{so_many(count, 'job')} can never start, such as {job}: {reason}"
+    yield from flavor_notes(load)
+    if load is own:
+        return
+    *_, (_, objects) = objects_over_time(load)
+    if outside := sum(job.workload is None and not job.is_in_place for job in load.jobs):
+        yield f"quotas do not apply to {so_many(outside, 'job')} without a queue"
+    # A new ClusterQueue that is empty is often a misspelled one.
+    used = {job.queue for job in load.jobs} | {each.cluster_queue for each in objects.local_queues.values()}
+    used |= {each.key for each in own.queues if each.kind == "ClusterQueue"}
+    if unused := objects.cluster_queues.keys() - used:
+        yield f"no job is in the new ClusterQueue {named(sorted(unused))}"
+    weights = {each.weight for each in objects.cluster_queues.values()} | {
+        each.weight for each in objects.cohorts.values()
+    }
+    if weights - {1} and not load.fair_sharing:
+        yield "weights have no effect without fair sharing: add a Configuration with fairSharing to the file"

@@ -25,14 +25,17 @@ from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.claims import writes
-from ganger.schedule.claims.needs import (
+from ganger.schedule.claims.readiness import (
+    ClaimsAwaited,
+    ClaimsReady,
+    ClaimsRefused,
+    Readiness,
     Target,
     cannot_carry_out,
     contested_devices,
     is_made_up,
     targets_of,
 )
-from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsReady, ClaimsRefused, Readiness
 from ganger.schedule.pod_requests import LONGEST_PAUSE_US
 from ganger.schedule.requests import ServerAnswer
 

@@ -1,7 +1,19 @@
-"""Whether the volumes and devices of an assumed Pod allow its binding."""
+"""What an assumed Pod needs of volumes and devices, and whether they allow its binding."""
 
+from collections import Counter
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TypeAlias
+
+from ganger.domain.devices.allocations import DeviceId
+from ganger.domain.devices.resource_claims import ResourceClaimFacts
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
+from ganger.domain.nodes.plugins.claims.claimant import Claimant
+from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_manifest, made_claims
+from ganger.domain.nodes.plugins.claims.pod_claims import UsedClaim, used_claims
+from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
 
 
 @dataclass(frozen=True)
@@ -24,3 +36,63 @@ class ClaimsRefused:
 
 
 Readiness: TypeAlias = ClaimsReady | ClaimsAwaited | ClaimsRefused
+
+
+# What the State says of the volumes and devices of an assumed Pod.
+
+
+Target: TypeAlias = tuple[str, str]
+"""The kind and the key of an object."""
+
+
+def targets_of(state: State, pod: Pod) -> Iterator[Target]:
+    """The objects that a decision for `pod` can have changed."""
+    claimant = state.claimant(pod)
+    for key in () if claimant.volumes is None else claimant.volumes.claim_keys(pod.key):
+        yield PERSISTENT_VOLUME_CLAIM.name, key
+        yield from ((PERSISTENT_VOLUME.name, each.name) for each in state.volumes.volumes_naming(key))
+    names = filter(None, claimant.claim_names().values())
+    yield from ((RESOURCE_CLAIM.name, f"{pod.namespace}/{name}") for name in names)
+    if claimant.extended:
+        yield from ((RESOURCE_CLAIM.name, each.key) for each in made_claims(claimant, state.devices.claims))
+
+
+def contested_devices(state: State) -> set[DeviceId]:
+    """The devices that two claims have exclusively, because another scheduler has allocated them too."""
+    holders = Counter(
+        each.device_id
+        for claim in state.devices.claims.values()
+        for each in claim.devices
+        if not each.admin_access and each.share_id is None
+    )
+    return {device for device, count in holders.items() if count > 1}
+
+
+def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
+    """Why ganger cannot write the claims that were decided for `pod`; None if it can."""
+    claimant = state.claimant(pod)
+    if claimant.extended and any(each.reserved_for for each in made_claims(claimant, state.devices.claims)):
+        return NO_EXTENDED_RESOURCES
+    if reason := unsupported_claim(state, pod):
+        return reason
+    return next(
+        filter(None, (_flaw(each, contested) for each in used_claims(claimant, state.devices.claims))), None
+    )
+
+
+def _flaw(used: UsedClaim, contested: set[DeviceId]) -> str | None:
+    named = f"ResourceClaim {used.facts.key}"
+    if not used.is_reserved:
+        return f"{named} is not reserved for this Pod"
+    for each in used.facts.devices:
+        if each.device_id in contested and not each.admin_access:
+            return f"{named}: another claim has got the device {each.device_id} meanwhile"
+    return None
+
+
+def is_made_up(claim: ResourceClaimFacts, uid: str) -> bool:
+    """Whether a decision has made `claim` for extended resources, so that the API server does not have it."""
+    if claim.owner is None or any(len(alternatives) > 1 for alternatives in claim.spec.requests):
+        return False
+    owner = Claimant(f"{claim.key.partition('/')[0]}/{claim.owner.name}", claim.owner.uid)
+    return bool(extended_claim_manifest(owner, claim)["metadata"]["uid"] == uid)

@@ -1,1 +1,4 @@
-"""A running cluster, read through its API server: credentials, connection, discovery, lists."""
+"""A running cluster, read through its API server: credentials, connection, discovery, lists.
+
+Start with `opening.py`.
+"""

@@ -23,7 +23,6 @@ import msgspec
 from urllib3 import BaseHTTPResponse
 
 from ganger.domain.kube.locations import shown
-from ganger.sources.api_server.connection_problems import problem_with
 from ganger.sources.api_server.credentials import Credentials
 from ganger.sources.api_server.errors import (
     BadKubeconfig,
@@ -32,6 +31,7 @@ from ganger.sources.api_server.errors import (
     RequestRefused,
     Silent,
     Unreachable,
+    problem_with,
 )
 from ganger.sources.api_server.kubeconfig import Access
 from ganger.sources.api_server.proxies import proxy_for

@@ -1,17 +1,24 @@
 """Who asks: what a kubeconfig says of its user, as HTTP headers and a client certificate."""
 
+import os
+import subprocess
+import sys
 import time
-from base64 import urlsafe_b64decode
-from typing import NamedTuple
+from base64 import b64encode, urlsafe_b64decode
+from collections.abc import Callable
+from datetime import UTC, datetime
+from threading import Lock
+from typing import Any, Final, NamedTuple
 from urllib.parse import quote
 
 import msgspec
 
 from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed
-from ganger.sources.api_server.exec_plugin import ExecPlugin
 from ganger.sources.api_server.kubeconfig import (
     Access,
     AuthProviderEntry,
+    ClusterEntry,
+    ExecEntry,
     UserEntry,
     content_of,
     data_or_file,
@@ -130,3 +137,141 @@ def _has_expired(token: str) -> bool:
     except (IndexError, ValueError, msgspec.DecodeError):
         return False  # the API server will judge it
     return claims.exp <= time.time()
+
+
+# Credentials that a command prints, as `aws`, `gke-gcloud-auth-plugin` and `kubelogin` do.
+#
+# Source: client.authentication.k8s.io/v1 and v1beta1, ExecCredential.
+
+
+VERSIONS: Final = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
+TIMEOUT_S: Final = 60
+"""How long a command may take that nobody sees the messages of."""
+
+_SETTINGS: Final = "client.authentication.k8s.io/exec"
+"""The extension of a cluster's entry that is meant for its plugin."""
+
+
+class Credential(msgspec.Struct, frozen=True, rename="camel"):
+    """What a command printed: a token, a client certificate with its key, or both, in PEM."""
+
+    client_certificate_data: str | None = None
+    client_key_data: str | None = None
+    expiration_timestamp: datetime | None = None
+    token: str | None = None
+
+
+class _Printed(msgspec.Struct, frozen=True, rename="camel"):
+    api_version: str
+    status: Credential | None = None
+
+
+def _now() -> datetime:
+    return datetime.now(UTC)
+
+
+class ExecPlugin:
+    """The command that `access` names. It runs when credentials are needed, and again when they expire."""
+
+    def __init__(self, entry: ExecEntry, access: Access, *, now: Callable[[], datetime] = _now) -> None:
+        if entry.api_version not in VERSIONS:
+            raise BadKubeconfig(
+                f"user {access.user_name!r}: {entry.api_version or 'no apiVersion'} of its credential plugin "
+                f"is not supported, only {' and '.join(VERSIONS)}: update {entry.command!r}, "
+                "and write the kubeconfig again"
+            )
+        self._entry = entry
+        self._access = access
+        self._now = now
+        self._credential: Credential | None = None
+        self._lock = Lock()  # threads share one run of the command, which may ask the user to log in
+
+    def credential(self) -> Credential:
+        """What the command printed, if that has not expired. Raises CredentialsFailed."""
+        with self._lock:
+            known = self._credential
+            if known is not None:
+                expires = known.expiration_timestamp
+                if expires is None or expires > self._now():
+                    return known
+            known = self._credential = self._printed()
+            return known
+
+    def forget(self) -> None:
+        """Run the command again for the next request: the API server does not accept what it printed."""
+        self._credential = None
+
+    def _printed(self) -> Credential:
+        entry, command = self._entry, self._entry.command
+        asks = entry.interactive_mode != "Never" and sys.stdin.isatty()
+        is_seen = sys.stderr.isatty()  # it may say there where to log in, and wait for that
+        if entry.interactive_mode == "Always" and not asks:
+            raise CredentialsFailed(f"the credential plugin {command!r} asks for input: run it in a terminal")
+        own = {variable.name: variable.value for variable in entry.env or ()}
+        info = {"KUBERNETES_EXEC_INFO": msgspec.json.encode(self._info(interactive=asks)).decode()}
+        try:
+            done = subprocess.run(
+                [command, *(entry.args or ())],
+                check=False,
+                env={**os.environ, **own, **info},
+                stdin=None if asks else subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=None if is_seen else subprocess.PIPE,
+                timeout=None if is_seen else TIMEOUT_S,
+            )
+        except FileNotFoundError as error:
+            hint = " ".join((entry.install_hint or "install it, or add its folder to PATH").split())
+            raise CredentialsFailed(f"the credential plugin {command!r} was not found: {hint}") from error
+        except OSError as error:
+            raise CredentialsFailed(f"the credential plugin {command!r}: {error.strerror}") from error
+        except subprocess.TimeoutExpired as error:
+            raise CredentialsFailed(
+                f"the credential plugin {command!r} did not end within {TIMEOUT_S} seconds: "
+                "run it in a terminal to see what it waits for"
+            ) from error
+        if done.returncode:
+            said = (done.stderr or b"").decode(errors="replace").strip().splitlines()
+            raise CredentialsFailed(
+                f"the credential plugin {command!r} failed with exit code {done.returncode}, "
+                f"you may have to log in again{f': {said[-1].strip()}' if said else ''}"
+            )
+        return self._understood(done.stdout)
+
+    def _understood(self, output: bytes) -> Credential:
+        command = self._entry.command
+        try:
+            printed = msgspec.json.decode(output, type=_Printed)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise CredentialsFailed(
+                f"the credential plugin {command!r} did not print an ExecCredential: {error}"
+            ) from error
+        if printed.api_version != self._entry.api_version:
+            raise CredentialsFailed(
+                f"the credential plugin {command!r} printed {printed.api_version}, but the kubeconfig says "
+                f"{self._entry.api_version}: write the kubeconfig again"
+            )
+        credential = printed.status or Credential()
+        if not credential.token and not credential.client_certificate_data:
+            raise CredentialsFailed(f"the credential plugin {command!r} printed no token and no certificate")
+        return credential
+
+    def _info(self, *, interactive: bool) -> dict[str, Any]:
+        """What the command is told in KUBERNETES_EXEC_INFO."""
+        spec: dict[str, Any] = {"interactive": interactive}
+        if self._entry.provide_cluster_info:
+            spec["cluster"] = _told(self._access.cluster)
+        return {"apiVersion": self._entry.api_version, "kind": "ExecCredential", "spec": spec}
+
+
+def _told(cluster: ClusterEntry) -> dict[str, Any]:
+    settings = [each.get("extension") for each in cluster.extensions or () if each.get("name") == _SETTINGS]
+    authorities = data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
+    told = {
+        "certificate-authority-data": b64encode(authorities).decode() if authorities else None,
+        "config": settings[0] if settings else None,
+        "insecure-skip-tls-verify": cluster.insecure_skip_tls_verify or None,
+        "proxy-url": cluster.proxy_url,
+        "server": cluster.server,
+        "tls-server-name": cluster.tls_server_name,
+    }
+    return {name: value for name, value in told.items() if value is not None}

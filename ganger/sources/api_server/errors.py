@@ -1,5 +1,9 @@
 """Why a cluster cannot be read: one line each, with what to do about it."""
 
+import socket
+import ssl
+from typing import Final
+
 from ganger.domain.errors import GangerError
 
 
@@ -33,3 +37,34 @@ class RequestRefused(ClusterError):
     def __init__(self, message: str, *, code: int) -> None:
         super().__init__(message)
         self.code = code
+
+
+# What can be wrong with a connection to an API server, and what to do about it.
+
+
+def problem_with(error: BaseException) -> str:
+    """What went wrong with a connection, and what to do; goes on after the name of the server."""
+    match error:
+        case ssl.SSLCertVerificationError(verify_code=code):
+            return _CERTIFICATE.get(code) or f"has a certificate that is not valid: {error.verify_message}"
+        case ssl.SSLError():
+            return f"cannot be asked by TLS: {error.reason or error}: check the scheme and port of its URL"
+        case socket.gaierror():
+            return "cannot be found: its name is not known here; check the URL, the network and the VPN"
+        case TimeoutError():
+            return "does not answer: check the network, the VPN and the proxy"
+        case OSError(strerror=str(text)):
+            return f"cannot be reached: {text}; check the URL, the network and the VPN"
+        case _:
+            return "closed the connection without an answer: it is overloaded, or its etcd does not answer"
+
+
+_CERTIFICATE: Final = {
+    10: "has a certificate that has expired: renew it, or check the clock of this machine",
+    18: "has a certificate that it signed itself, which the kubeconfig does not trust: get a new kubeconfig",
+    19: "has a certificate of an authority that the kubeconfig does not trust: get a new kubeconfig",
+    20: "has a certificate of an authority that the kubeconfig does not trust: get a new kubeconfig",
+    62: "has a certificate for other names: set tls-server-name in the kubeconfig to one of them",
+    64: "has a certificate for other addresses: set tls-server-name in the kubeconfig to a name that it has",
+}
+"""What to do about a certificate, by the error code of OpenSSL."""

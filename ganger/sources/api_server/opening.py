@@ -1,6 +1,7 @@
 """Opens a running cluster as a source of observations, without a change to it."""
 
 import os
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from difflib import get_close_matches
@@ -8,11 +9,14 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
+import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.kinds import NODE, Kind, known_kind
+from ganger.domain.kube.kinds import NODE, POD, Kind, known_kind
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.events import KindListed
-from ganger.domain.workloads.foreign.registry import adapter_for
+from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.foreign.registry import adapter_for, adapter_with_scheduler
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.needed_kinds import (
@@ -24,6 +28,8 @@ from ganger.domain.workloads.needed_kinds import (
     optional_among,
 )
 from ganger.domain.workloads.other_kinds import is_confidential, is_meant, other_kind, owners_of
+from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, sentences_about
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
@@ -40,7 +46,6 @@ from ganger.sources.api_server.kubeconfig import (
 )
 from ganger.sources.api_server.lists import Collection, Page, objects_of, page_of
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
-from ganger.sources.api_server.scheduler_leases import with_scheduler_leases
 from ganger.sources.reading.files import Moment, Source, Tally
 
 SOURCE: Final = "api"
@@ -277,3 +282,34 @@ def service_account(environment: Mapping[str, str], folder: Path = _SERVICE_ACCO
         user=UserEntry(token_file=str(token)),
         user_name="service account of this Pod",
     )
+
+
+# Reads the Leases on which `ganger schedule` may have published its policy.
+
+
+_SCHEDULER_NAME: Final = re.compile(rb'"schedulerName":\s*"([a-z0-9][a-z0-9.-]*)"')
+_MOST_LEASES: Final = 10
+
+
+def with_scheduler_leases(client: ApiClient, moments: Iterator[Moment], tally: Tally) -> Iterator[Moment]:
+    """`moments`, then the Lease of each unknown scheduler of their Pods, if it has a policy.
+
+    An answer that lacks a Lease says so itself, so one that is missing or forbidden needs no note.
+    """
+    names, at = dict[str, None](), 0
+    for moment in moments:
+        at = moment.at
+        yield moment
+        if moment.seen.kind == POD.name and (found := _SCHEDULER_NAME.search(as_json(moment.seen.object))):
+            names[found[1].decode()] = None
+    unknown = [name for name in names if name != DEFAULT_SCHEDULER and adapter_with_scheduler(name) is None]
+    for name in unknown[:_MOST_LEASES]:
+        try:
+            lease = client.read(f"{LEASES}/{name}", msgspec.Raw)
+        except RequestRefused as error:
+            if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
+                tally.notes.append(f"the Lease of the scheduler {name} could not be read: {error}")
+            continue
+        if POLICY.encode() in bytes(lease):
+            seen = Observation("ADDED", LEASE.kind.group, LEASE.kind.name, lease, version=LEASE.kind.version)
+            yield Moment(at, seen, f"{LEASE.kind.resource} {name}")

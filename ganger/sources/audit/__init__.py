@@ -1,1 +1,4 @@
-"""Audit logs of API servers, in whatever wraps them: what they say of a cluster's past."""
+"""Audit logs of API servers, in whatever wraps them: what they say of a cluster's past.
+
+Start with `entries.py`.
+"""

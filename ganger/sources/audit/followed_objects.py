@@ -12,7 +12,7 @@ unknown Pod with such a name, that is the oldest of these. If they differ, it st
 """
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
@@ -26,11 +26,10 @@ from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.foreign.registry import ADAPTERS
 from ganger.domain.workloads.kept.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
 from ganger.domain.workloads.kept.observed_manifests import read_as
-from ganger.domain.workloads.read_kinds.event_reasons import SUCCESSES
-from ganger.domain.workloads.registry import READ_KINDS
+from ganger.domain.workloads.needed_kinds import READ_KINDS
+from ganger.domain.workloads.read_kinds.events import SUCCESSES
 from ganger.domain.workloads.reporters.kubelet import STARTED
 from ganger.sources.audit.entries import NONE, AuditedRequest
-from ganger.sources.audit.patches import patched
 
 FOREIGN_GANGS: Final = {
     (api_group, f"{kind.lower()}s"): kind for adapter in ADAPTERS for api_group, kind in adapter.kinds
@@ -330,3 +329,51 @@ def _ends_at_once(place: Place, known: _Followed, request: AuditedRequest) -> bo
         return True
     pod = _FORMS[_PODS].decode(known.body)
     return not pod.spec.node_name or pod.status.phase in TERMINAL_PHASES
+
+
+# What an object looks like after a patch of which only the request is known.
+#
+# An audit log does not say of which kind a patch is. So it is taken as the strategic merge patch that
+# kubelets, schedulers and kubectl send: fields are merged, null removes one, and the items of most lists are
+# told apart by a field of theirs. Of a JSON patch, nothing is taken.
+
+
+_NAMED_BY: Final = ("type", "name", "uid")
+"""Fields that tell items apart: those of conditions, of containers and gates, and of owner references."""
+_REPLACED: Final = ("containerStatuses", "initContainerStatuses")
+"""Lists without a merge key. Merged, a container would be waiting and running at once."""
+
+
+def patched(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]:
+    """`body` with the fields of `patch`."""
+    merged = {} if patch.get("$patch") == "replace" else dict(body)
+    for field, value in patch.items():
+        if field.startswith("$"):
+            continue
+        if value is None:
+            merged.pop(field, None)
+        elif field in _REPLACED:
+            merged[field] = value
+        else:
+            merged[field] = _merged(merged.get(field), value)
+    return merged
+
+
+def _merged(old: Any, new: Any) -> Any:
+    if isinstance(new, dict):
+        return patched(old if isinstance(old, dict) else {}, new)
+    if isinstance(new, list) and isinstance(old, list) and new:
+        for field in _NAMED_BY:
+            if all(isinstance(each, dict) and field in each for each in [*old, *new]):
+                return _merged_items(old, new, field)
+    return new
+
+
+def _merged_items(old: Sequence[Any], new: Sequence[Any], field: str) -> list[Any]:
+    items = {each[field]: each for each in old}
+    for each in new:
+        if each.get("$patch") == "delete":
+            items.pop(each[field], None)
+        else:
+            items[each[field]] = patched(items.get(each[field], {}), each)
+    return list(items.values())

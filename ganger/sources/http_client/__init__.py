@@ -1,1 +1,4 @@
-"""HTTP for the clients of API servers and of `ganger serve`. Importing `transport` imports urllib3."""
+"""HTTP for the clients of API servers and of `ganger serve`. Importing `transport` imports urllib3.
+
+Start with `transport.py`.
+"""

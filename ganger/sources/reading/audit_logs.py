@@ -1,18 +1,31 @@
 """What the audit log of an API server says of a cluster's past."""
 
+import heapq
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from itertools import chain
-from typing import Final
+from operator import attrgetter
+from tempfile import TemporaryFile
+from typing import BinaryIO, Final, Self
+
+import msgspec
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.kinds import KINDS, NODE, POD, Kind
+from ganger.domain.kube.times import LATEST, rfc3339
+from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.observing.observer import Observation
-from ganger.sources.audit.entries import AuditedRequest, requests_in
-from ganger.sources.audit.followed_objects import OF_SCHEDULING, RESOURCES, FollowedObjects, Place
-from ganger.sources.audit.omissions import Omissions
-from ganger.sources.audit.order import RequestsByTime
+from ganger.domain.workloads.foreign.registry import adapter_for
+from ganger.sources.audit.entries import NONE, AuditedRequest, requests_in
+from ganger.sources.audit.followed_objects import (
+    FOREIGN_GANGS,
+    OF_SCHEDULING,
+    RESOURCES,
+    FollowedObjects,
+    Place,
+)
 
 _WRITES: Final = frozenset({"create", "delete", "deletecollection", "patch", "update"})
 
@@ -61,3 +74,176 @@ def _is_told(request: AuditedRequest) -> bool:
     if about not in OF_SCHEDULING and request.subresource not in ("", "status"):
         return False
     return request.carried_out and request.verb in _WRITES and about in RESOURCES
+
+
+# What an audit log leaves out, in sentences for people.
+#
+# What is logged of a request is a matter of the API server's policy, and clouds have their own. A log does
+# not say by which one it was written, so what its lines hold is counted.
+
+
+_Resource = tuple[str, str]
+"""API group and plural."""
+
+
+class _Target(msgspec.Struct):
+    name: str = ""
+
+
+class _Binding(msgspec.Struct):
+    target: _Target = msgspec.field(default_factory=_Target)
+
+
+class Omissions:
+    """Counts what the requests hold that were carried out."""
+
+    def __init__(self) -> None:
+        self._first = LATEST
+        self._cut = 0
+        self._unnamed: Counter[_Resource] = Counter()
+        self._has_status = self._has_nodeless_bindings = False
+        self._without_answer: set[_Resource] = set()
+        self._without_spec: set[_Resource] = set()
+        self._nodes: dict[str, bool] = {}
+        """Whether the log describes the Nodes that it names."""
+
+    def cut_off(self) -> None:
+        """Count an entry that cannot be read to its end."""
+        self._cut += 1
+
+    def count(self, request: AuditedRequest) -> None:
+        """Count a request about an object that says something about scheduling."""
+        self._first = min(self._first, request.at)
+        self._cut += request.cut
+        resource = (request.api_group, request.resource)
+        if _is(resource, POD) and request.subresource == "binding":
+            self._count_binding(request)
+        elif _is(resource, POD) and request.subresource == "status":
+            self._has_status = True
+        elif request.answer == NONE and not request.cut and request.verb == "create":
+            (self._without_spec if request.sent == NONE else self._without_answer).add(resource)
+            if not request.name and request.sent != NONE:
+                self._unnamed[resource] += 1
+        elif request.answer == request.sent == NONE and resource in FOREIGN_GANGS:
+            self._without_spec.add(resource)
+        if _is(resource, NODE) and request.verb != "delete":
+            described = request.answer != NONE or (request.sent != NONE and request.verb == "create")
+            self._nodes[request.name] = described or self._nodes.get(request.name, False)
+
+    def _count_binding(self, request: AuditedRequest) -> None:
+        if request.sent == NONE:
+            self._has_nodeless_bindings = True
+        else:
+            self._nodes.setdefault(msgspec.json.decode(request.sent, type=_Binding).target.name, False)
+
+    def sentences(self) -> Iterator[str]:
+        """What is missing."""
+        yield f"what existed before {rfc3339(self._first)} is known only where a later request shows it"
+        unknown = sorted(name for name, described in self._nodes.items() if not described)
+        if unknown:
+            nodes = f"{so_many(len(unknown), 'Node')} {number_of(len(unknown), 'is', 'are')}"
+            yield f"{nodes} named in this log but not described: {named(unknown)}"
+        if not any(self._nodes.values()):
+            yield "no Node is described in this log: to check what fits, give a file with the Nodes, too"
+        if not self._has_status:
+            yield (
+                "no status updates in this log: what the scheduler said of Pods is unknown,"
+                " and when Pods ended is known from deletions only"
+            )
+        if self._has_nodeless_bindings:
+            yield "bindings are in this log without their Nodes: where a Pod ran is not always known"
+        for resource in sorted(self._without_spec):
+            rest = (
+                ": how many Pods each needs is unknown, and taken to be 1"
+                if resource in FOREIGN_GANGS
+                else ""
+            )
+            yield f"{_called(resource)} are in this log without their specs{rest}"
+        for resource in sorted(self._without_answer - self._without_spec):
+            yield (
+                f"{_called(resource)} are in this log as they were requested: what the API server added to"
+                " them, such as a priority, is unknown"
+            )
+        for resource, count in sorted(self._unnamed.items()):
+            found = " unless the scheduler names it later" if _is(resource, POD) else ""
+            yield (
+                f"{_called(resource)} with generateName are in this log without their names ({count}):"
+                f" each is lost{found}"
+            )
+        if self._cut:
+            yield f"{so_many(self._cut, 'line')} of this log {number_of(self._cut, 'was', 'were')} cut"
+
+
+_PLURALS: Final = {
+    (kind.group, kind.plural): kind.name[:-1] + kind.plural[len(kind.name) - 1 :] for kind in KINDS
+}
+
+
+def _called(resource: _Resource) -> str:
+    """`Pods`, `PodGroups of Volcano`."""
+    kind = FOREIGN_GANGS.get(resource)
+    adapter = None if kind is None else adapter_for(resource[0], kind)
+    return _PLURALS[resource] if adapter is None else f"{kind}s of {adapter.system}"
+
+
+def _is(resource: _Resource, kind: Kind) -> bool:
+    return resource == (kind.group, kind.plural)
+
+
+# Puts the requests of an audit log in the order of their times, whatever its size and its order.
+#
+# A log has its lines in the order in which requests ended. Several API servers write one each, and what
+# clouds export may begin with the newest. So all that is needed of a log is sorted first: in memory while it
+# is small, else part by part in temporary files, which are then read side by side.
+#
+# The order is that in which requests came in. A request that another one led to came in after it. Two for one
+# object that overlap may stand the other way round than they were carried out; versions tell that.
+
+
+MOST_HELD: Final = 64 << 20
+"""Bytes of requests that are held in memory."""
+
+_by_time: Final = attrgetter("at")
+_encode: Final = msgspec.json.Encoder().encode
+_decode: Final = msgspec.json.Decoder(AuditedRequest).decode
+
+
+class RequestsByTime:
+    """Takes requests in any order, and gives them back by time. It has files while it is open."""
+
+    def __init__(self, most: int = MOST_HELD) -> None:
+        self._most = most
+        self._held: list[tuple[int, bytes]] = []
+        self._size = 0
+        self._files: list[BinaryIO] = []
+        self._open = ExitStack()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._open.close()
+
+    def add(self, request: AuditedRequest) -> None:
+        """Take one more."""
+        line = _encode(request)
+        self._held.append((request.at, line))
+        self._size += len(line)
+        if self._size > self._most:
+            self._put_away()
+
+    def __iter__(self) -> Iterator[AuditedRequest]:
+        self._held.sort(key=lambda each: each[0])
+        held = (_decode(line) for _, line in self._held)
+        return heapq.merge(*map(self._read, self._files), held, key=_by_time)
+
+    def _put_away(self) -> None:
+        self._held.sort(key=lambda each: each[0])
+        file = self._open.enter_context(TemporaryFile())  # noqa: SIM115 — it is closed on exit
+        file.writelines(line + b"\n" for _, line in self._held)
+        self._files.append(file)
+        self._held, self._size = [], 0
+
+    def _read(self, file: BinaryIO) -> Iterator[AuditedRequest]:
+        file.seek(0)
+        return map(_decode, file)

@@ -1,15 +1,46 @@
 """Writes a running cluster as one List, which knows its time, its version and what it lacks."""
 
 from collections import Counter
+from functools import cache, reduce
 from itertools import groupby
-from typing import BinaryIO
+from typing import Any, BinaryIO, Final
 
 import msgspec
 
+from ganger.domain.kube.kinds import NODE, POD, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.observing.observer import UNREADABLE
+from ganger.domain.observing.event_slots import may_be_kept
+from ganger.domain.observing.gangs.leaders import LEADER_ANNOTATIONS
+from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.resized_pods import SizedPod
+from ganger.domain.observing.version_inference import VersionedObject
+from ganger.domain.state.stored_manifests import INFER_GANG
+from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.kept.declaration import (
+    ADMISSION_GATES,
+    Fields,
+    ReadKind,
+    Value,
+    fields,
+    fields_of,
+)
+from ganger.domain.workloads.kept.kept_fields import CLAIM_FIELDS
+from ganger.domain.workloads.kept.kept_objects import (
+    COUNTED_ANNOTATIONS,
+    KeptCondition,
+    KeptEvent,
+    KeptMetadata,
+    KeptNode,
+    KeptPod,
+)
+from ganger.domain.workloads.kept.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, read_as
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.domain.workloads.other_kinds import other_kind
+from ganger.domain.workloads.read_kinds.keeping import as_json, decode_exactly, only
+from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_output
+from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 from ganger.sources.reading.files import Source
-from ganger.sources.reading.read_fields import read_part
 from ganger.sources.saved.dumps import FIELD, AskedKind, DumpFacts
 
 
@@ -46,3 +77,90 @@ def write_dump(source: Source, file: BinaryIO) -> tuple[Counter[str], list[str]]
     )
     file.write(b'\n],"metadata":{},"%b":%b}\n' % (FIELD.encode(), msgspec.json.encode(facts)))
     return saved, lacks
+
+
+# The part of an object that an observer reads. A dump has this part and no more.
+#
+# The lists of fields are those by which the observer reads, so a field that a log gains is in dumps, too. A
+# log keeps what is computed from some fields, such as the counted requests of a resized Pod. A dump keeps
+# those fields, since it is observed later.
+
+
+_OF_JOB: Final = fields(
+    spec=fields(template=fields(metadata=fields(annotations=dict.fromkeys(LEADER_ANNOTATIONS, Value.NAME)))),
+    status=fields("completionTime"),
+)
+"""Read of a Job, but not logged: whether its Pods wait for a leader, and for `plan` when it ended."""
+
+
+def read_part(seen: Observation) -> dict[str, Any] | None:
+    """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
+
+    Raises one of UNREADABLE, as an observer of the same object does.
+    """
+    name, text = (seen.api_group, seen.kind), as_json(seen.object)
+    body, kept, declared = decode_exactly(text), _fields_read(*name), _declaration(*name)
+    if name in EVENTS and said_in(event := read_as(text, KeptEvent)) is None:
+        if not may_be_kept(event):
+            return None
+        kept = {**kept, "message": Value.TEXT, "note": Value.TEXT}
+    if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):
+        body["status"] = declared.narrow_status(body["status"])
+    part = only(body, kept, () if declared is None else declared.annotations)
+    if declared is not None and declared.derive is not None:
+        part = declared.derive(body["metadata"]["name"], text) | part
+    if OWN.get(name) is POD:
+        drop_output(part.get("status"))
+    return {"apiVersion": f"{seen.api_group}/{seen.version}".lstrip("/"), "kind": seen.kind, **part}
+
+
+def _declaration(api_group: str, kind: str) -> ReadKind | None:
+    return DECLARED.get((api_group, kind)) or other_kind(api_group, kind)
+
+
+@cache
+def _fields_read(api_group: str, kind: str) -> Fields:
+    """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
+    name, declared, adapter = (api_group, kind), _declaration(api_group, kind), adapter_for(api_group, kind)
+    own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
+    lists = [
+        *(_lists_of_own_kind(OWN[name]) if name in OWN else ()),
+        fields_of(KeptEvent) if name in EVENTS else {},
+        {} if declared is None else declared.kept,
+        {} if adapter is None else fields_of(adapter.form),
+        _OF_JOB if declared is BatchJobReader.declared else {},
+    ]
+    annotations = dict.fromkeys((*COUNTED_ANNOTATIONS, *own_annotations), Value.PLAIN)
+    metadata = {**fields_of(KeptMetadata), **fields("resourceVersion", annotations=annotations)}
+    in_templates = () if declared is None else declared.annotations
+    body = reduce(lambda first, second: _union(first, second, in_templates), lists)
+    return {**body, **fields("apiVersion kind", metadata=metadata)}
+
+
+def _lists_of_own_kind(kind: Kind) -> list[Fields]:
+    if kind is POD:
+        return [fields_of(KeptPod), fields_of(SizedPod), TROUBLE_FIELDS]
+    if kind is NODE:
+        return [fields_of(KeptNode), fields_of(VersionedObject)]
+    whole = dict.fromkeys(WHOLE_FIELDS, Value.PLAIN)
+    if kind in GROUP_KINDS:
+        return [{**whole, "status": fields("resourceClaimStatuses", conditions=fields_of(KeptCondition))}]
+    return [CLAIM_FIELDS.get(kind, whole)]
+
+
+def _union(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:
+    """Return the fields that either list keeps. Pod templates keep `annotations`."""
+    union: dict[str, Fields | Value] = {}
+    for name in {**first, **second}:
+        found = (each.get(name, each.get("*")) for each in (first, second))
+        both = [
+            template_fields(annotations) if each is Value.POD_TEMPLATE else each
+            for each in found
+            if each is not None
+        ]
+        one, other = both[0], both[-1]
+        if isinstance(one, Value) or isinstance(other, Value):
+            union[name] = one if one is other else Value.PLAIN
+        else:
+            union[name] = _union(one, other, annotations)
+    return union

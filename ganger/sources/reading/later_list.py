@@ -7,8 +7,7 @@ from msgspec.structs import replace
 
 from ganger.sources.reading.files import Moment, Source
 from ganger.sources.reading.one_moment import one_moment
-from ganger.sources.reading.outlines import outline_of
-from ganger.sources.reading.same_cluster import check_same_cluster
+from ganger.sources.reading.same_cluster import check_same_cluster, outline_of
 from ganger.sources.saved.mapped_text import releasing
 
 

@@ -1,12 +1,14 @@
 """Checks that lists are of one cluster."""
 
 from collections.abc import Iterable
-from typing import Final
+from typing import Any, Final
+
+import msgspec
 
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
+from ganger.domain.workloads.kept.kept_objects import Source
 from ganger.sources.reading.files import BadSource, Moment
-from ganger.sources.reading.outlines import outline_of
 
 _MADE_ONCE: Final = frozenset(
     [
@@ -49,3 +51,36 @@ def check_pods_have_nodes(moments: Iterable[Moment]) -> None:
 def _file(moment: Moment) -> str:
     """The name of the file that a moment is from."""
     return moment.place.partition(", ")[0]
+
+
+# The few fields that tell an observed object from others, without reading all of it.
+
+
+class _Metadata(msgspec.Struct, frozen=True):
+    name: str
+    namespace: Any = None
+    uid: Any = None
+
+
+class _Spec(msgspec.Struct, frozen=True, rename="camel"):
+    node_name: Any = None
+
+
+class Outline(msgspec.Struct, frozen=True):
+    """An object's names, its uid, and the node of a Pod."""
+
+    metadata: _Metadata
+    spec: _Spec | None = None
+
+    @property
+    def node(self) -> str | None:
+        """The name of the node that a Pod is on."""
+        return None if self.spec is None else self.spec.node_name or None
+
+
+_decode = msgspec.json.Decoder(Outline).decode
+
+
+def outline_of(source: Source) -> Outline:
+    """The outline of an object with a name."""
+    return msgspec.convert(source, Outline) if isinstance(source, dict) else _decode(source)

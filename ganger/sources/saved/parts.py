@@ -11,8 +11,7 @@ from ganger.domain.errors import BadRequest
 from ganger.sources.saved.json_values import JsonList, NotJson, end_of_value, list_at
 from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
 from ganger.sources.saved.mapped_text import WINDOW, Text, release
-from ganger.sources.saved.messages import MESSAGE, message_at
-from ganger.sources.saved.unreadable import CUT
+from ganger.sources.saved.messages import CUT, MESSAGE, message_at
 from ganger.store.files.compression import MOST_WHOLE
 
 _BLANK: Final = re.compile(rb"(?>(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*)")

@@ -17,10 +17,9 @@ from ganger.sources.saved import bundles
 from ganger.sources.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
 from ganger.sources.saved.limits import Allowance
 from ganger.sources.saved.mapped_text import Text, release
-from ganger.sources.saved.messages import forbidden_in, is_failure
+from ganger.sources.saved.messages import forbidden_in, is_failure, unknown_format
 from ganger.sources.saved.objects import SavedObject, objects_in_json
 from ganger.sources.saved.parts import Part, parts_of
-from ganger.sources.saved.unreadable import unknown_format
 from ganger.store.errors import BadArchive, TooLarge
 from ganger.store.files.compression import as_utf8_stream, decompressed
 

@@ -2,8 +2,11 @@
 
 import re
 from collections.abc import Iterator
-from itertools import chain, islice, pairwise
+from functools import lru_cache
+from itertools import chain, count, islice, pairwise
 from typing import Any, Final
+
+import msgspec
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest
@@ -11,7 +14,6 @@ from ganger.sources.saved.limits import Allowance
 from ganger.sources.saved.mapped_text import Text
 from ganger.sources.saved.objects import LIST, SavedObject, check_size, implied_by, values_in
 from ganger.sources.saved.parts import Part
-from ganger.sources.saved.yaml_items import read_quickly
 
 _ITEMS: Final = re.compile(rb"^items: *\r?\n( *)(?=- )", re.MULTILINE)
 _END_OF_ITEMS: Final = re.compile(rb"\n[^\s#-]")
@@ -64,3 +66,143 @@ def _at_once(content: Text, part: Part, source: str) -> Iterator[SavedObject]:
     for value in values_in(content[part.start : part.end], source, part):
         if not (str(value.get("kind")).endswith(LIST) and value.get("items", ()) is None):
             yield SavedObject(value, {}, source, part)
+
+
+# Reads an item of a list in YAML with ryaml, if that is sure to give what `read_documents` gives.
+#
+# ryaml is eight times as fast. But it has other rules for words such as `y` and `1e-07`, takes duplicate
+# keys, and has no limits. So it gets only items in the plain block style that kubectl prints. See decision
+# 52.
+
+
+_MOST_BYTES: Final = 256 << 10
+_MOST_WORDS: Final = 100_000
+
+_DOUBTFUL_TEXT: Final = re.compile(rb"\\(?:x|u00|U000000)3[aA]|\xc2\x85|\xe2\x80[\xa8\xa9]|\xef\xbb\xbf")
+"""Escapes of a colon, which would spoil the count of keys, and what ends a word for YAML alone."""
+
+_DEEP: Final = (b" " * 48, b"- - ", b"-  ", b"\t")
+"""Nesting beyond the limit needs one of these."""
+
+_DOUBTFUL_WORD: Final = re.compile(
+    rb"""
+    (?!(?:0|-?[1-9]\d{0,17}|-|\[\]|\{\}|&&)\Z)
+    (?: [\[{&*!?%:].*                                       # flow style, anchors, tags, explicit keys
+      | [-+.\d][-+.\d_]*(?:[eE][-+]?\d+)?:?                 # numbers, dates; addresses are excepted below
+      | [-+]?0[box][\da-fA-F_]*:?
+      | [-+]?\d[\d_]*(?::[\d_.]+)+:?                       # base sixty
+      | \d{4}-\d\d?-\d\d?[Tt].*
+      | [-+]?\.(?i:inf|nan):?
+      | (?:[yYnN=]|<<):?
+      | (?i:yes|no|true|false|on|off|null|~):
+    )\Z""",
+    re.VERBOSE,
+)
+_SURE_WORD: Final = re.compile(rb"\.:|\d+\.\d+\.[\d.]+")
+"""A key of `managedFields`, an address or a version."""
+
+_ANCHOR: Final = re.compile(rb"&(?<![^\s\[{,]&)[^\s&]")
+_BLOCK_OF_TEXT: Final = re.compile(rb"\n( *)[\w./-]+: \|[-+]?(?:\n\1 .*)+")
+_MOST_BRACKETS: Final = 90
+_NULL_FIELD: Final = re.compile(rb',"\w+":null|(?<=\{)"\w+":null,?')
+
+_ENV: Final = re.compile(rb"\n    [- ] env:(\n      - .*+(?>(?:\n      [- ] .*+)*))(?=\n *[\w-])")
+"""The variables of a container, where kubectl prints them for a Pod in a list."""
+
+_RECENT: Final = 64
+_MOST_OF_ENV: Final = 32 << 10
+_MARK: Final = 738_190_264_551_000_000
+"""This number and the next ones stand in for variables. The guards let no other spelling of them pass."""
+
+_harmless: set[bytes] = set()
+"""Words that were checked already. Most words of an item stand in earlier ones."""
+
+
+def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
+    """The object in `text`, and its JSON without null fields if that is at hand; None in case of doubt."""
+    if len(text) > _MOST_BYTES:
+        return None
+    try:
+        value = _with_shared_env(text) or _loaded(text)
+        encoded = msgspec.json.encode(value)
+    except (ValueError, TypeError):  # the other reader says what is wrong, and where
+        return None
+    if not isinstance(value, dict) or str(value.get("kind")).endswith("List"):
+        return None
+    if encoded.count(b":") != text.count(b":"):  # each key has a colon, and a duplicate key has lost it
+        return None
+    if b"null" not in encoded:
+        return value, encoded
+    encoded = _NULL_FIELD.sub(b"", encoded)
+    return value, None if b"null" in encoded.replace(b"/dev/null", b"") else encoded
+
+
+def _with_shared_env(text: bytes) -> Any:
+    """The Pod in `text`, whose `env` is parsed only once for all replicas; None if it is something else.
+
+    An `env` that was seen before is replaced by a number.
+    If that shows up in a container, the lines were its value.
+    """
+    rest, cut, done = [], {}, 0
+    for mark, found in enumerate(_ENV.finditer(text), _MARK):
+        lines = found[1]
+        if len(lines) <= _MOST_OF_ENV and next(_sightings(lines)) and (env := _env_in(lines)):
+            rest += [text[done : found.start(1)], b" %d" % mark]
+            cut[mark], done = env, found.end()
+    if not cut:
+        return None
+    short = b"".join([*rest, text[done:]])
+    if short.count(b"%d" % (_MARK // 1_000_000)) != len(cut):
+        return None
+    try:
+        pod = _loaded(short)
+        for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())):
+            if isinstance(container.get("env"), int):
+                container["env"] = cut.pop(container["env"])
+    except (ValueError, TypeError, KeyError, AttributeError):  # it is no Pod, so it is read whole
+        return None
+    return None if cut else pod
+
+
+@lru_cache(maxsize=_RECENT)
+def _sightings(_lines: bytes) -> Iterator[int]:
+    """Counts from 0. Lines that no other Pod has are cheaper to parse where they stand."""
+    return count()
+
+
+@lru_cache(maxsize=_RECENT)
+def _env_in(lines: bytes) -> Any:
+    """The list in `lines`; None in case of doubt."""
+    try:
+        return None if b"\r" in lines else _loaded(lines + b"\n")
+    except ValueError:  # the lines may be a part of a quoted text
+        return None
+
+
+def _loaded(text: bytes) -> Any:
+    """The value in `text`; None if that is not plain. Raises ValueError if it is malformed."""
+    import ryaml
+
+    return ryaml.loads(text.decode()) if _is_plain(text) else None
+
+
+def _is_plain(text: bytes) -> bool:
+    if any(map(text.__contains__, _DEEP)):
+        return False
+    if (b"\\" in text or not text.isascii()) and _DOUBTFUL_TEXT.search(text):
+        return False
+    if _has_harmless_words(text):
+        return True
+    # Scripts and JSON in a block of text have words that mean nothing there.
+    is_tame = text.count(b"[") + text.count(b"{") <= _MOST_BRACKETS and _ANCHOR.search(text) is None
+    return is_tame and b": |" in text and _has_harmless_words(_BLOCK_OF_TEXT.sub(b"", text))
+
+
+def _has_harmless_words(text: bytes) -> bool:
+    new = set(text.split()).difference(_harmless)
+    if any(_DOUBTFUL_WORD.match(word) and not _SURE_WORD.fullmatch(word) for word in new):
+        return False
+    if len(_harmless) > _MOST_WORDS:
+        _harmless.clear()
+    _harmless.update(new)
+    return True

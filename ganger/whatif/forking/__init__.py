@@ -1,1 +1,4 @@
-"""Forks: clusters that go on from a moment of a log, and repeat its later requests."""
+"""Forks: clusters that go on from a moment of a log, and repeat its later requests.
+
+Start with `forks.py`.
+"""

@@ -10,7 +10,7 @@ from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
 from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
-from ganger.domain.workloads.read_kinds.event_reasons import is_eviction
+from ganger.domain.workloads.read_kinds.events import is_eviction
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
 _LABELS: Final = {

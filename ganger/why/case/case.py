@@ -15,10 +15,9 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import as_observed_only
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.job_events import events_of_job
+from ganger.domain.workloads.creation.missing_pods import events_of_job
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.view import JobView
-from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.domain.workloads.jobs.viewing import JobView, view_of
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.history.lookup.jobs import job_of

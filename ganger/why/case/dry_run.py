@@ -5,11 +5,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_GROUP, UNREAD_NODES
+from ganger.advising.not_judged import UNREAD_GROUP, UNREAD_NODES, topology_alias, unread_fields
 from ganger.advising.scheduler_verdicts import (
     messages_about,
 )
-from ganger.advising.unread_fields import topology_alias, unread_fields
 from ganger.advising.unread_objects import unread_nodes, was_read
 from ganger.domain.describing.figures import title
 from ganger.domain.state.queue import Lane

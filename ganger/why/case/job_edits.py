@@ -8,7 +8,7 @@ from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.job_size import field_at
 from ganger.why.counterfactuals.deletions import deletion_of
 

@@ -23,7 +23,7 @@ from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.workloads.jobs.reader import FieldPath, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.view import JobPart
+from ganger.domain.workloads.jobs.viewing import JobPart
 from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import annotations_of, minimum_field, object_behind

@@ -17,8 +17,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.manifests import sections_of
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.kept.verdicts import GATED
-from ganger.domain.workloads.read_kinds.event_reasons import PROGRESS, ROUTINE, is_eviction
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, PROGRESS, ROUTINE, is_eviction
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import object_of
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of

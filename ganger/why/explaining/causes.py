@@ -5,8 +5,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import missing_below
-from ganger.domain.describing.uncounted_members import uncounted
+from ganger.domain.describing.next_try import missing_below, uncounted
 from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import readable

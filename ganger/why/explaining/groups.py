@@ -5,8 +5,8 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
+from ganger.domain.describing.event_summaries import given_up
 from ganger.domain.describing.figures import OnNode
-from ganger.domain.describing.member_outcomes import given_up
 from ganger.domain.describing.next_try import next_step_of
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named, so_many

@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
+from ganger.domain.describing.event_summaries import shape_outcomes
 from ganger.domain.describing.figures import OnNode, VerdictKind
-from ganger.domain.describing.member_outcomes import shape_outcomes
 from ganger.domain.describing.next_try import next_step_of
 from ganger.domain.kube.messages import GATED_MESSAGE, successfully_assigned
 from ganger.domain.kube.times import rfc3339, rfc3339_micro

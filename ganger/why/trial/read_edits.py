@@ -24,12 +24,11 @@ from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.view import JobView
-from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.domain.workloads.jobs.viewing import JobView, view_of
 from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.needed_kinds import READ_KINDS
 from ganger.domain.workloads.other_kinds import other_kind_named
 from ganger.domain.workloads.read_kinds.keeping import picked
-from ganger.domain.workloads.registry import READ_KINDS
 
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 

@@ -12,8 +12,8 @@ from ganger.api.pages.report_chart import gpu_chart
 from ganger.api.pages.report_table import GROUPS
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.report.gpus_in_time import series_of
 from ganger.report.rows import Capacity, JobRow, Period, Projection
-from ganger.report.series import series_of
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from support.objects.build import node, pod

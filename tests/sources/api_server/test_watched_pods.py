@@ -9,7 +9,7 @@ import pytest
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Keep, NotUnderstood, Payload, PodAdded
 from ganger.domain.observing.observer import Observation, Observer
-from ganger.sources.api_server.watched_pods import pod_in
+from ganger.sources.api_server.watches import pod_in
 from support.api_servers.scripted_api_server import recorded_body
 from support.running.observed import FOREIGN, RECORDINGS, read_changes
 from support.running.record_writing import listed_pod

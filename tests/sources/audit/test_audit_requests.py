@@ -11,9 +11,8 @@ import pytest
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.sources.audit.entries import AuditedRequest, is_audit_log
-from ganger.sources.audit.order import RequestsByTime
-from ganger.sources.audit.patches import patched
-from ganger.sources.reading.audit_logs import opened_audit_log
+from ganger.sources.audit.followed_objects import patched
+from ganger.sources.reading.audit_logs import RequestsByTime, opened_audit_log
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.store.files.compression import open_archive
 from support.objects.build import Manifest, group, node, pod

@@ -20,7 +20,7 @@ from ganger.domain.log.events import Event, PodEvicted
 from ganger.domain.state.queue import INCOMPLETE_REPORT_US
 from ganger.domain.state.state import State
 from ganger.history.kube_events import as_core, recent_events
-from ganger.simulate.recorded_texts import loose, translated
+from ganger.simulate.scenarios import loose, translated
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

@@ -12,7 +12,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.read_kinds.keeping import picked
-from ganger.whatif.immutable_fields import as_updated
+from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.read_edits import declared_for
 from support.api_servers.real_api_server import needs_assets, wait_until

@@ -14,7 +14,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
-from ganger.schedule.new_reservations import NewReservations
+from ganger.schedule.status_reporter import NewReservations
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
 from ganger.why.because import because

@@ -1,1 +1,1 @@
-"""The readers, one module for each project that defines kinds of job."""
+"""The readers, one module for each project that defines kinds of job. Start with `batch.py`."""

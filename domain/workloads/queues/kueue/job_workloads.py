@@ -15,7 +15,7 @@ from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.kept.declaration import (
     MIN_PARALLELISM,
     SLICE_LAYERS,

@@ -18,7 +18,7 @@ from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.operators import Operator
-from ganger.domain.workloads.read_kinds.kai_binder import BIND_REQUEST
+from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.domain.workloads.reporters.kubelet import containers_in

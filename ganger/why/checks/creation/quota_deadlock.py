@@ -17,7 +17,7 @@ from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.workloads.creation.missing_pods import spare_of
 from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case

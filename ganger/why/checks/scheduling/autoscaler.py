@@ -11,7 +11,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.operators import Operator
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
-from ganger.domain.workloads.reporters.scale_up import ScaleUpAnswer, ScaleUpObstacle
+from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.node_health import is_ready

@@ -21,7 +21,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import Progress, is_active
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import deleting

@@ -14,7 +14,7 @@ from ganger.domain.state.gpu.minimum import needed_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.view import JobPart, JobView
+from ganger.domain.workloads.jobs.viewing import JobPart, JobView
 from ganger.why.case.case import Case
 from ganger.why.checks.pod_faults import pods_needed
 from ganger.why.checks.scheduling.free_room import FreeRoom

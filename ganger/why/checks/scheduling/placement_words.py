@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.workloads.jobs.reader import role_index
-from ganger.domain.workloads.jobs.view import JobView
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.case import Case
 from ganger.why.explaining.analysis import Analysis, RootCause
 
