@@ -34,10 +34,10 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.schedule.actuator import TurnContext
+from ganger.schedule.desired_status import ignored_topology, wanted_of, wanted_of_group
 from ganger.schedule.figures import SchedulerFigures
 from ganger.schedule.kube_events import EventWriter
 from ganger.schedule.outdated_statuses import MOST_A_TURN, OutdatedStatuses
-from ganger.schedule.pod_status import ignored_topology, wanted_of, wanted_of_group
 from ganger.schedule.status_patches import StatusPatches
 from ganger.worker.cluster import Cluster
 

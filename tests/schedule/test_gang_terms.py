@@ -9,7 +9,7 @@ from ganger.domain.observing.observer import Observer
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.pod_status import wanted_of
+from ganger.schedule.desired_status import wanted_of
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.worker.cluster import Cluster

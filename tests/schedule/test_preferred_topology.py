@@ -9,7 +9,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME, PREFERRED_TOPOLOGY
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.pod_status import ignored_topology
+from ganger.schedule.desired_status import ignored_topology
 from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster
 from tests.schedule.test_gang_terms import KAI, RACK, Gang

@@ -27,7 +27,7 @@ from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_te
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.repeating.decide_again import AdviceAgain, DecisionsAgain, read_attempt
+from ganger.replay.decide_again import AdviceAgain, DecisionsAgain, read_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
 from ganger.store.beginnings import Beginning, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent

@@ -47,7 +47,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import attempt_in
-from ganger.replay.repeating.decide_again import read_attempt
+from ganger.replay.decide_again import read_attempt
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent

@@ -2,7 +2,7 @@
 
 from ganger.cli.text.replay import result_lines
 from ganger.domain.log.events import GroupAttempted
-from ganger.replay.repeating.decide_again import LoggedAttempt
+from ganger.replay.decide_again import LoggedAttempt
 from ganger.replay.replay import BadSnapshot, ReplayResult, diverged
 from support.commands.cli_world import Golden
 

@@ -7,7 +7,7 @@ from ganger.domain.state import reducer, requeueing
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.columns import Distinct, PodColumns
-from ganger.replay.repeating import decide_again
+from ganger.replay import decide_again
 from ganger.worker import cluster
 
 

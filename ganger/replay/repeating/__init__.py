@@ -1,1 +1,0 @@
-"""Makes the decisions and the advice of a log again."""
