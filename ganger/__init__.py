@@ -4,6 +4,7 @@
         print(cluster.why("job/train", namespace="lab", at=15).verdict)
 
 Each name is imported when it is first used, since every `ganger` command imports this module.
+docs/architecture.md has the table of the folders. To read the code, start with `why/question.py`.
 """
 
 TYPE_CHECKING = False

@@ -1,6 +1,6 @@
 """What happened to a gang or a Pod in a time: its attempts, and which jobs had the nodes that it waited for.
 
-`queries.wait` tells who has these nodes at one moment, and who has had them since. Here, each also gets the
+`wait.py` tells who has these nodes at one moment, and who has had them since. Here, each also gets the
 time at which it gave them back.
 """
 

@@ -15,11 +15,10 @@ from msgspec.structs import asdict, replace
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.plan.goal import Goal, deciding_open_waits, enough, next_to_try
+from ganger.plan.goal import Goal, Replayed, deciding_open_waits, enough, next_to_try, replayed
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits, job_sets, only, set_waits
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.memory import refuse_too_large
-from ganger.plan.model_error import Replayed, replayed
 from ganger.plan.node_pool import has_changed, nodes_of
 from ganger.plan.queues.limits import not_modelled
 from ganger.plan.run import Run, run_load

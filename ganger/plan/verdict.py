@@ -7,10 +7,9 @@ import msgspec
 
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.wording import number_of, so_many
-from ganger.plan.goal import Goal
+from ganger.plan.goal import Goal, Replayed, near_miss, why_far
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits
 from ganger.plan.load import Load
-from ganger.plan.model_error import Replayed, near_miss, why_far
 
 
 class Doubt(msgspec.Struct, frozen=True):

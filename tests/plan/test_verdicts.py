@@ -5,10 +5,9 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
-from ganger.plan.goal import Goal
+from ganger.plan.goal import Goal, replayed, why_far
 from ganger.plan.job_sets import job_sets
 from ganger.plan.load import QueueChange, Workload
-from ganger.plan.model_error import replayed, why_far
 from ganger.plan.node_pool import pool_like
 from ganger.simulate.trace_jobs import GPU_MODEL
 from ganger.testing.manifests import node, pod

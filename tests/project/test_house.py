@@ -28,6 +28,7 @@ PAGES = sorted(
 """The pages for users and newcomers. Decisions are not among them: they stay as they were written."""
 
 CODE_FOLDERS = tuple("api benchmarks deploy domain examples ganger migrations store tests".split())
+FOR_CONTRIBUTORS = ("CONTRIBUTING.md", "architecture.md")
 PURE_FOLDERS = ("domain", "ganger/why/explaining", "ganger/why/counterfactuals")
 
 IMPURE_MODULES = frozenset(
@@ -50,6 +51,14 @@ def _ours() -> Iterator[Path]:
         for name in sorted(names):
             if Path(name).suffix in TEXT_SUFFIXES or name in ("Makefile", "run", ".gitignore"):
                 yield Path(folder, name)
+
+
+FOLDER_TEXTS = [
+    path
+    for path in _ours()
+    if path.name == "__init__.py"
+    and path.relative_to(REPO).parts[0] in ("api", "domain", "ganger", "migrations", "store")
+]
 
 
 def _impurities(source: str) -> list[str]:
@@ -123,6 +132,25 @@ def test_links_of_the_docs_lead_somewhere(path: Path) -> None:
 def test_paths_in_the_docs_exist(path: Path) -> None:
     named = re.findall(rf"`((?:{'|'.join(CODE_FOLDERS)})/[\w./-]*)`", path.read_text())
     assert [each for each in named if not (REPO / each).exists()] == []
+    modules = {f"/{each.relative_to(REPO)}" for each in _ours() if each.suffix == ".py"}
+    short = re.findall(r"`([\w/]+\.py)`", path.read_text()) if path.name in FOR_CONTRIBUTORS else []
+    assert [each for each in short if not any(module.endswith(f"/{each}") for module in modules)] == []
+
+
+def test_the_table_of_folders_is_that_of_the_import_contracts() -> None:
+    contracts = tomllib.loads((REPO / "pyproject.toml").read_text())["tool"]["importlinter"]["contracts"]
+    layers = {each["id"]: [layer.split(" | ") for layer in each.get("layers", ())] for each in contracts}
+    text = (REPO / "docs/architecture.md").read_text().partition("## The folders")[2].partition("\n## ")[0]
+    cells = re.findall(r"^\| (`.*?) \|", text, re.MULTILINE)
+    rows = [re.findall(r"(\w+)/`", cell) for cell in cells]
+    assert [*rows, ["errors", "interruption"]] == [*layers["folders"][:-1], *layers["domain-layers"]]
+
+
+@pytest.mark.parametrize("path", FOLDER_TEXTS, ids=lambda path: path.parent.relative_to(REPO).as_posix())
+def test_each_folder_says_where_to_start_reading(path: Path) -> None:
+    named = re.findall(r"`([\w/]+(?:\.py|/))`", ast.get_docstring(ast.parse(path.read_text())) or "")
+    assert named
+    assert [each for each in named if not any((folder / each).exists() for folder in path.parents)] == []
 
 
 def test_make_targets_of_the_docs_exist() -> None:

@@ -112,7 +112,7 @@ def open_cluster(
     with_owners: bool = False,
     also: Sequence[str] = (),
 ) -> Iterator[Source]:
-    """All that an answer needs of a running cluster, for `live.following.follow`. The cluster is only read.
+    """All that an answer needs of a running cluster, for `following.follow`. The cluster is only read.
 
     `context` and `kubeconfig` are as for kubectl. Everything is read in all namespaces; where that is not
     allowed, in `namespace` alone, or in that of the context. What could not be read, and which rule of RBAC
