@@ -28,6 +28,9 @@ from ganger.domain.state.stored_manifests import Specs
 FORMAT = 17
 """The version of the encoded form. Snapshots with another version are not used."""
 
+LAYOUT_DIGEST = "441542f5106dc908"
+"""A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
+
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, FORMAT)
 """The versions in which a window of a log may begin. Version 16 has no setbacks and no turns.
 Version 15 also knows no services of Pods.
