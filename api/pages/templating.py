@@ -19,6 +19,7 @@ from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
 from ganger.history.history import Entry
 from ganger.tables.unsafe_characters import visible
+from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
 from ganger.why.answer.wait_lines import tried_when, waiting_line
 
@@ -63,7 +64,7 @@ _environment = Environment(
     trim_blocks=True,
     lstrip_blocks=True,
 )
-_environment.globals |= {"scripts": SCRIPTS}
+_environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines}
 _environment.filters |= {
     "headline": answer.headline_of,
     "caveat": answer.caveat_of,

@@ -7,7 +7,7 @@ from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import TreeNode
 from ganger.domain.kube.wording import so_many
-from ganger.domain.state.objects import POD_GROUP
+from ganger.why.answer.detail_lines import needed_members
 
 _OTHERS = 2
 """Below each group, so many kinds of groups are shown that are not on the path to the cause."""
@@ -87,15 +87,13 @@ def _figures(node: TreeNode) -> tuple[object, ...]:
 def _row(node: TreeNode, always: _AlwaysShown, depth: int) -> list[Cell]:
     mark = _ON_PATH if node.group in always.path else " "
     name = f"{mark} {'  ' * depth}{node.group.rpartition('/')[2]}"
-    what = "Pod" if node.group.startswith(f"{POD_GROUP}/") else "group"
-    needs = f"{node.min_count} {what}{'' if node.min_count == 1 else 's'}"
     had = "" if node.placeable is None else str(node.placeable)
     domain = f"{node.domain}: " if node.domain and not node.refused_domains else ""
     closed = node.children and depth and not always.includes(node)
     held = f" ({len(node.children)} below)" if closed else ""
     return [
         (name, LABEL) if node.group == always.target else name,
-        needs,
+        needed_members(node),
         str(node.created),
         str(node.scheduled),
         had,

@@ -30,7 +30,8 @@ from ganger.domain.describing.figures import (
 )
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import so_many
+from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import headline_of, is_in_doubt, pod_counts, quotes_of
 from ganger.why.answer.wait_lines import (
@@ -196,11 +197,7 @@ def _members(quorum: Quorum) -> tuple[str, str]:
     created = _created(quorum)
     if quorum.ready is not UNSET:
         return "Groups", f"{created}, {quorum.ready} ready, {quorum.on_nodes}"
-    running = f"{created}, {quorum.on_nodes}"
-    if quorum.placeable is None:
-        return "Members", running
-    more = " more" if quorum.scheduled else ""
-    return "Members", f"{running}, {quorum.placeable}{more} {number_of(quorum.placeable, 'fits', 'fit')}"
+    return "Members", f"{created}, {quorum.on_nodes}{detail_lines.fitting_members(quorum)}"
 
 
 def _created(quorum: Quorum) -> str:
@@ -214,7 +211,7 @@ def _created(quorum: Quorum) -> str:
 def _ahead(page: TextLines, line: QueuePlace) -> None:
     if not line.ahead:
         return
-    page.fact("Ahead", f"{line.place - 1} of {line.length} in the active queue")
+    page.fact("Ahead", detail_lines.ahead_line(line))
     rows: list[list[Cell]] = [[title(each.entity), (each.because, FAINT)] for each in line.ahead]
     add_table(page, (), rows, align="<~", indent=4)
     if line.place - 1 > len(rows):
@@ -222,12 +219,10 @@ def _ahead(page: TextLines, line: QueuePlace) -> None:
 
 
 def _attempt(answer: Explanation, attempt: Attempt, *, exact: bool) -> tuple[Cell, ...]:
-    same = attempt.findings_position != attempt.position
-    found = f", same result as at position {attempt.findings_position}" if same else ""
     when = moment_in_words(answer, attempt.time, exact=exact).removeprefix("at ")
     return (
         f"{attempt.number} at position {attempt.position}, {when}",
-        (f" (based on position {attempt.snapshot_position}, {attempt.scheduler}{found})", FAINT),
+        (f" ({detail_lines.attempt_basis(attempt)})", FAINT),
     )
 
 
@@ -241,18 +236,11 @@ def _refusal(page: TextLines, explanation: Explanation) -> None:
     if explanation.preemption is not None:
         page.fact("Victims", listed(explanation.preemption.victims))
     if explanation.lean and not any(change.kind == "configure" for change in explanation.would_help):
-        page.fact(
-            "Would start", "with siblings: lean (each group gets its minimum before any group gets more)"
-        )
-    if explanation.proof_by is not None:
-        waits = explanation.waits_for_victims
-        page.fact(
-            "Proof",
-            f"no placement exists{' until its victims have ended' if waits else ''}: {explanation.proof_by}",
-        )
+        page.fact("Would start", detail_lines.LEAN)
+    page.fact("Proof", detail_lines.proof_line(explanation))
     if explanation.missed:
         spots = listed(tuple(f"{spot.pod} on {spot.node}" for spot in explanation.missed))
-        page.fact("Missed", "a placement exists; the scheduler places Pods one by one and does not find it:")
+        page.fact("Missed", detail_lines.MISSED)
         page.fact("", spots)
     if explanation.tree is not None:
         page.gap()
@@ -295,13 +283,8 @@ def _names(names: tuple[str, ...]) -> str:
 
 def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
     """The Pods of one shape. Their message is left out if its counts were `said` already."""
-    where = f" in {shape.where}" if shape.where else ""
-    if len(shape.pods) == 1:
-        page.line("  ", (f"{shape.pods[0]} does not fit on any node{where}", LABEL))
-    else:
-        page.line(
-            "  ", (f"{len(shape.pods)} Pods do not fit on any node{where}", LABEL), f": {listed(shape.pods)}"
-        )
+    pods = f": {listed(shape.pods)}" if len(shape.pods) > 1 else ""
+    page.line("  ", (detail_lines.no_fit_line(shape, listed(shape.pods)), LABEL), pods)
     if shape.message.partition(". ")[0] not in said:
         page.beside(Text("    "), Text(shape.message), wraps=not page.screen.is_pipe)
     for obstacle in shape.obstacles:
@@ -314,7 +297,7 @@ def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
         page.gap()
         if fitted:
             page.line("    ", f"after placing {so_many(fitted, 'other member')}:")
-        heads = ["requested", "resource", "free on best node", f"free{where or ' in cluster'}"]
+        heads = ["requested", "resource", "free on best node", f"free in {shape.where or 'cluster'}"]
         if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
             heads.append("free on nodes it may not use")
         scarce_first = sorted(shape.resources, key=lambda figures: not _is_scarce(figures))
@@ -354,7 +337,7 @@ def _places(page: TextLines, explanation: Explanation) -> None:
         shown = explanation.bound[:_MOST_NODES]
         rows: list[list[Cell]] = [
             [
-                f"{place.node} (no longer in the cluster)" if place.gone else place.node,
+                place.node + detail_lines.gone_note(place),
                 str(len(place.pods)),
                 (listed(place.pods), FAINT),
             ]

@@ -7,16 +7,15 @@ from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import (
     AlikeNodes,
     EvictedUnit,
-    FreeRange,
     NodeOverview,
     NodeVerdict,
     Placement,
     Preemption,
     PreemptionCandidate,
-    Ruling,
     title,
 )
 from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.why.answer.detail_lines import fate_line, filter_verdict, free_range, requests_line, second_best
 
 
 def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
@@ -43,12 +42,9 @@ def _placement(each: Placement) -> list[Cell]:
 def add_look(page: TextLines, look: NodeOverview) -> None:
     """Add the nodes as they were when a Pod was tried, and the verdicts on them."""
     page.gap()
-    requests = ", ".join(f"{readable_quantity(name, look.requests[name])} {name}" for name in look.requests)
     where = "" if look.where is None else f" of {look.where}"
     nodes = "the only node" if look.total_nodes == 1 else f"the {look.total_nodes} nodes"
-    page.line(
-        "  ", (look.pod, LABEL), f" requests {requests or 'nothing'}; {nodes}{where} when it was tried:"
-    )
+    page.line("  ", (look.pod, LABEL), f" {requests_line(look)}; {nodes}{where} when it was tried:")
     headers = ("nodes", "which", *(f"{name} free" for name in look.requests), "verdict")
     sides = ">" * len(look.requests)
     add_table(page, headers, list(map(_equal, look.alike)), align=f">~{sides}~", indent=4)
@@ -65,28 +61,16 @@ def _choice(look: NodeOverview) -> str:
         choice = f"chosen: {look.chosen.node} (nominated before, score {look.chosen.total})"
     if look.second_best is None:
         return f"{choice}; it fits on no other node"
-    return f"{choice}; second best: {look.second_best.node} (score {look.second_best.total})"
+    return f"{choice}; {second_best(look.second_best)}"
 
 
 def _equal(group: AlikeNodes) -> list[Cell]:
     return [
         str(group.count),
         listed(group.nodes, most=3),
-        *map(_range, group.free),
-        _verdict(group.verdict),
+        *map(free_range, group.free),
+        filter_verdict(group.verdict),
     ]
-
-
-def _range(free: FreeRange) -> str:
-    least, most = (readable_quantity(free.name, amount) for amount in (free.least, free.most))
-    return least if least == most else f"{least} to {most}"
-
-
-def _verdict(rulings: Sequence[Ruling]) -> str:
-    if not rulings:
-        return "fits"
-    unresolvable_verdict = "" if rulings[0].preemption_may_help else " (preemption cannot help)"
-    return f"{rulings[0].filter}: {', '.join(each.reason for each in rulings)}{unresolvable_verdict}"
 
 
 def _every_node(page: TextLines, look: NodeOverview) -> None:
@@ -107,7 +91,7 @@ def _node(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
         points.append("" if each.total is None else str(each.total))
         points += ["" if each.scores is None else str(each.scores[plugin]) for plugin in plugins]
     free = [readable_quantity(name, amount) for name, amount in each.free.items()]
-    return [each.node, *free, *points, _verdict(each.verdict)]
+    return [each.node, *free, *points, filter_verdict(each.verdict)]
 
 
 def add_preemption(page: TextLines, preemption: Preemption) -> None:
@@ -125,14 +109,13 @@ def add_preemption(page: TextLines, preemption: Preemption) -> None:
 
 
 def _unit(unit: EvictedUnit) -> list[Cell]:
-    budget = ", would violate a budget" if unit.breaks_budget else ""
     return [
         str(unit.order),
         title(unit.unit),
         str(unit.priority),
         str(len(unit.pods)),
         listed(unit.nodes, most=3),
-        f"{unit.fate}{budget}",
+        fate_line(unit),
     ]
 
 

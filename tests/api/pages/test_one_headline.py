@@ -8,6 +8,7 @@ from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
+from ganger.testing.manifests import priority_class
 from ganger.why.answer.headline import headline_of
 from ganger.why.because import because
 from ganger.why.question import why
@@ -60,3 +61,14 @@ def test_an_event_has_the_cause_in_the_headline_of_the_tenant(api: Api) -> None:
     assert set(clauses.split("; ")) <= set(headline.clauses)
     assert "another namespace" in event
     assert "secret" not in event
+
+
+def test_the_page_has_the_proof_of_the_terminal_while_victims_end(api: Api) -> None:
+    cluster = api.served.cluster
+    cluster.apply([priority_class("high", 100), node("n0", gpu=8), pod("cheap", gpu=8, node="n0")])
+    cluster.apply([pod("urgent", gpu=8, priorityClassName="high")])
+    api.settle()
+    events = [each["event"] for each in api.get("/ganger/v1/namespaces/default/pods/urgent/history")["items"]]
+    preempting = next(each["position"] for each in events if each["type"] == "PodNominated")
+    page = Page(api.client.get(f"/ui/namespaces/default/pods/urgent?level=2&at={preempting}").text).text
+    assert "no placement exists until its victims have ended: it requests 8" in page

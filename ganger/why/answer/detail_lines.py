@@ -1,0 +1,89 @@
+"""The sentences in the details of an explanation that both the terminal and the page show."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from ganger.domain.describing.figures import (
+    Attempt,
+    EvictedUnit,
+    FreeRange,
+    NodeOverview,
+    OnNode,
+    QueuePlace,
+    Quorum,
+    Ruling,
+    ScoredNode,
+    Shape,
+    TreeNode,
+)
+from ganger.domain.kube.readable_amounts import readable_quantity
+from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.state.objects import POD_GROUP
+from ganger.why.answer.explanation import Explanation
+
+LEAN: Final = "with siblings: lean (each group gets its minimum before any group gets more)"
+MISSED: Final = "a placement exists; the scheduler places Pods one by one and does not find it:"
+HIDDEN_JOB: Final = "a job in another namespace"
+
+
+def proof_line(answer: Explanation) -> str:
+    """Say why no placement exists. Empty without a proof."""
+    until = " until its victims have ended" if answer.waits_for_victims else ""
+    return f"no placement exists{until}: {answer.proof_by}" if answer.proof_by else ""
+
+
+def fitting_members(quorum: Quorum) -> str:
+    """Return `, 3 more fit`, to follow the other counts of a group. Empty if that is not known."""
+    if quorum.placeable is None:
+        return ""
+    more = " more" if quorum.scheduled else ""
+    return f", {quorum.placeable}{more} {number_of(quorum.placeable, 'fits', 'fit')}"
+
+
+def needed_members(tree: TreeNode) -> str:
+    return so_many(tree.min_count, "Pod" if tree.group.startswith(f"{POD_GROUP}/") else "group")
+
+
+def ahead_line(line: QueuePlace) -> str:
+    return f"{line.place - 1} of {line.length} in the active queue"
+
+
+def attempt_basis(attempt: Attempt) -> str:
+    is_repeated = attempt.findings_position != attempt.position
+    same = f", same result as at position {attempt.findings_position}" if is_repeated else ""
+    return f"based on position {attempt.snapshot_position}, {attempt.scheduler}{same}"
+
+
+def no_fit_line(shape: Shape, single_pod: str) -> str:
+    """Say that the Pods of `shape` fit on no node. If it has only one Pod, call that Pod `single_pod`."""
+    pods = f"{single_pod} does" if len(shape.pods) == 1 else f"{len(shape.pods)} Pods do"
+    return f"{pods} not fit on any node{shape.where and f' in {shape.where}'}"
+
+
+def requests_line(look: NodeOverview) -> str:
+    amounts = (f"{readable_quantity(name, amount)} {name}" for name, amount in look.requests.items())
+    return f"requests {', '.join(amounts) or 'nothing'}"
+
+
+def second_best(node: ScoredNode) -> str:
+    return f"second best: {node.node} (score {node.total})"
+
+
+def free_range(free: FreeRange) -> str:
+    least, most = (readable_quantity(free.name, amount) for amount in (free.least, free.most))
+    return least if least == most else f"{least} to {most}"
+
+
+def filter_verdict(rulings: Sequence[Ruling]) -> str:
+    if not rulings:
+        return "fits"
+    unresolvable = "" if rulings[0].preemption_may_help else " (preemption cannot help)"
+    return f"{rulings[0].filter}: {', '.join(each.reason for each in rulings)}{unresolvable}"
+
+
+def fate_line(unit: EvictedUnit) -> str:
+    return f"{unit.fate}, would violate a budget" if unit.breaks_budget else unit.fate
+
+
+def gone_note(place: OnNode) -> str:
+    return " (no longer in the cluster)" if place.gone else ""
