@@ -10,6 +10,7 @@ from ganger.api.auth.access import access_of
 from ganger.api.errors import bad_value
 from ganger.domain.errors import Expired
 from ganger.domain.log.events import PAYLOADS
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.history.times.moments import FORMS, Moment, moment_of, time_of
 from ganger.worker.cluster import Cluster
@@ -98,7 +99,7 @@ def state_for(request: Request, cluster: Cluster, at: str | None) -> Iterator[tu
         if access_of(request).sees_all:
             yield state, now
             return
-        unlocked = state.copy()
+        unlocked = copy_state(state)
     yield unlocked, now
 
 

@@ -10,6 +10,7 @@ from benchmarks.harness import Row
 from benchmarks.workbench import scratch_store
 from ganger.domain.log.events import DevicesAllocated
 from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest, group, node, within
 from ganger.worker.clocks import START, VirtualClock
@@ -35,7 +36,7 @@ def measure() -> list[Row]:
 
 
 def _cold_and_warm(what: str, state: State) -> list[Row]:
-    copies = (state.copy() for _ in range(RUNS))
+    copies = (copy_state(state) for _ in range(RUNS))
     runs = [(_decide_ms(copy), _decide_ms(copy)) for copy in copies]
     return [
         Row("P38", f"{what}: {when}", "cpu time", taken, " ms")

@@ -13,6 +13,7 @@ from ganger.api.pages.links import ROOT, Links
 from ganger.api.queries import state_in
 from ganger.api.tenants.answers import sight_of
 from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.lookup.named_like import similar_objects
 from ganger.history.lookup.search import search
 from ganger.history.times.moments import is_moment
@@ -54,7 +55,7 @@ def find(request: Request, served: Existing, text: SearchText = "", at: At = Non
     if not name:
         return RedirectResponse(links.to())
     with state_in(cluster, at) as (current, now):
-        state = current.copy()  # the scheduler must not wait for a search
+        state = copy_state(current)  # the scheduler must not wait for a search
     sees = sight_of(request)
     results = search(cluster, state, name, limit=RESULTS + 1, sees=sees)
     allowed = filter(access_of(request).opens, stream_names(cluster.log.store))

@@ -11,10 +11,9 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 
 from ganger.domain.log.events import ClaimPayload, DevicesDeallocated
-from ganger.domain.nodes.node_columns import Mask, NodeColumns, Rows
-from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimCycle, NodeAnswer, PodRefused, Reservation
+from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points, Rows
+from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, NodeAnswer, PodRefused, Reservation
 from ganger.domain.nodes.plugins.claims.claimant import Claimant
-from ganger.domain.nodes.plugins.score_plugin import Points
 from ganger.domain.nodes.verdict import Verdict
 
 _UNKNOWN: Final = -1

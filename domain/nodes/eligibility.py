@@ -8,12 +8,12 @@ import numpy as np
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import AddedScore
-from ganger.domain.nodes.node_columns import Mask, NodeColumns, compact
+from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points, compact
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.installed import naming, needed
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import FACTS_SCORES, HINTS, NODE_FILTERS
-from ganger.domain.nodes.plugins.score_plugin import NodeScore, Points
+from ganger.domain.nodes.plugins.score_plugin import NodeScore
 from ganger.domain.nodes.verdict import Verdict, unresolvable_verdict
 
 

@@ -22,6 +22,7 @@ Mask: TypeAlias = NDArray[np.bool_]
 Whole: TypeAlias = NDArray[np.int64] | NDArray[np.object_]
 """Whole numbers: int64, or Python integers where an amount is larger than `LARGEST`."""
 Rows: TypeAlias = NDArray[np.intp]
+Points: TypeAlias = NDArray[np.int64]
 
 LARGEST = 2**56
 """Columns with larger amounts hold Python integers, exact and slow. A hundred times this fits int64."""

@@ -1,11 +1,46 @@
-"""Which nodes meet a node selector term. Source: k8s.io/component-helpers, nodeaffinity."""
+"""Which nodes a Pod selects by labels and names, and which it does not tolerate.
+
+The plugins NodeAffinity and TaintToleration filter by this, and spread constraints count by it.
+Source: k8s.io/component-helpers, nodeaffinity.
+"""
 
 from collections.abc import Callable
 
 import numpy as np
 
 from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, Term, is_larger
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, tolerated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
+
+
+def selected(columns: NodeColumns, shape: PodShape) -> Mask:
+    """Return the nodes that have the labels which `shape` selects, and meet one of its required terms."""
+    fit = np.ones(len(columns), dtype=np.bool_)
+    for key, value in shape.node_selector:
+        fit &= with_label(columns, Requirement(key, "In", (value,)))
+    if shape.required is not None:
+        fit &= any_matching(columns, shape.required)
+    return fit
+
+
+def untolerated(columns: NodeColumns, shape: PodShape) -> Mask:
+    """Return the nodes with a NoSchedule or NoExecute taint that `shape` does not tolerate."""
+    return columns.by_taints(lambda taints: repelled(taints, shape), np.bool_)
+
+
+def any_matching(columns: NodeColumns, terms: tuple[Term, ...]) -> Mask:
+    fit = np.zeros(len(columns), dtype=np.bool_)
+    for term in terms:
+        fit |= matching(columns, term)
+    return fit
+
+
+def repelled(taints: tuple[Taint, ...], shape: PodShape) -> bool:
+    return any(
+        taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not tolerated(taint, shape.tolerations)
+        for taint in taints
+    )
 
 
 def matching(columns: NodeColumns, term: Term) -> Mask:

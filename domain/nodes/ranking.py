@@ -16,9 +16,8 @@ import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.node_columns import Rows
+from ganger.domain.nodes.node_columns import Points, Rows
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
-from ganger.domain.nodes.plugins.score_plugin import Points
 from ganger.domain.nodes.score import by_facts, by_resources, by_resources_at
 
 _DOES_NOT_FIT: Final = -1

@@ -14,7 +14,7 @@ import numpy as np
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile, Weights
 from ganger.domain.nodes.eligibility import Eligibility, eligibility
-from ganger.domain.nodes.node_columns import Rows
+from ganger.domain.nodes.node_columns import Points, Rows
 from ganger.domain.nodes.node_usage import LoadAt, NodeUsage
 from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import (
@@ -24,7 +24,7 @@ from ganger.domain.nodes.plugins.registry import (
     TOPOLOGY_SCORES,
     USAGE_SCORES,
 )
-from ganger.domain.nodes.plugins.score_plugin import Points, Score
+from ganger.domain.nodes.plugins.score_plugin import Score
 from ganger.domain.nodes.topology_counts import topology_counts
 
 

@@ -26,9 +26,8 @@ from ganger.domain.kube.pod_affinity import (
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Rows
+from ganger.domain.nodes.node_selection import selected, untolerated
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.node_affinity import NodeAffinity
-from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.nodes.pods_on_nodes import Places, PodsOnNodes
 
 HOSTNAME = "kubernetes.io/hostname"
@@ -278,9 +277,9 @@ def _spread_tallies(
         values, codes = columns.labels(constraint.topology_key)
         counted = keyed.copy()
         if constraint.honors_affinity:
-            counted &= ~NodeAffinity().refused(columns, shape)
+            counted &= selected(columns, shape)
         if constraint.honors_taints:
-            counted &= ~TaintToleration().refused(columns, shape)
+            counted &= ~untolerated(columns, shape)
         if not constraint.hard and constraint.topology_key == HOSTNAME:
             tally = DomainCounts(np.where(codes >= 0, np.arange(len(columns)), -1), len(columns))
         else:

@@ -19,7 +19,7 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 
 _Record = TypeVar("_Record")
@@ -59,7 +59,7 @@ def rebuilt_state(
         for upgraded in state.observed.changed_to(saved.observed.version):
             state.follow(upgraded)
     _copy_numbers(saved, state)
-    return state.copy()  # which derives the indexes again
+    return copy_state(state)  # which derives the indexes again
 
 
 def not_carried(saved: State) -> Iterator[ev.Payload]:

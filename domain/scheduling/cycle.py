@@ -47,13 +47,8 @@ from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
 from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.policies import policy_of
-from ganger.domain.scheduling.policy import Policy
-from ganger.domain.scheduling.preemption import (
-    PreemptionResult,
-    Rerun,
-    preempt_for_group,
-    preempt_for_pod,
-)
+from ganger.domain.scheduling.policy import Policy, PreemptionResult, Rerun
+from ganger.domain.scheduling.preemption import preempt_for_group, preempt_for_pod
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity, LastOutcome

@@ -11,16 +11,17 @@ from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
-from ganger.domain.scheduling.preemption import (
+from ganger.domain.scheduling.policy import (
+    Attempt,
     Candidates,
     ClearedGroup,
+    Order,
+    Policy,
     PreemptionResult,
+    Units,
     VictimChoice,
-    candidates_for_pod,
-    reprieve_around,
-    units_by_node,
 )
+from ganger.domain.scheduling.preemption import candidates_for_pod, reprieve_around, units_by_node
 from ganger.domain.scheduling.victims import units_below
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod

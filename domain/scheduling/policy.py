@@ -1,29 +1,133 @@
-"""A policy: the choices that the cycle and preemption leave open.
+"""A policy: the choices that the cycle and preemption leave open, and the types of their arguments and results.
 
 The implementations are `policies.KubeSchedulerRules` and `gpu.policy.GpuRules`. See `policies.policy_of`.
 """
 
-from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias
 
+import msgspec
+
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.group_tree import GroupOutcome
+from ganger.domain.scheduling.homogeneity import Fault
 from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
-if TYPE_CHECKING:
-    from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, PreemptionResult, VictimChoice
-
 Attempt: TypeAlias = Callable[[Entity], Decision]
 """Tries an entity, and leaves the State as it is."""
 Order: TypeAlias = Callable[[Entity], tuple[Any, ...]]
 Units: TypeAlias = Sequence[DisruptionUnit]
+
+
+_SHIFT = 2**31
+"""Makes priorities positive before they are added up, so that fewer victims have a smaller sum."""
+
+
+class PreemptionResult(msgspec.Struct, frozen=True):
+    """What preemption found for a refused entity.
+
+    If the entity `waits`, it fits once `victims` have ended; victims that are not being deleted yet must be
+    evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated nodes by Pod;
+    None means that the nominations do not change. With `pauses_until`, a pause of preemption begins.
+    """
+
+    text: str
+    answer: PreemptionAnswer = PreemptionAnswer.NONE
+    fault: Fault | None = None
+    victims: tuple[Pod, ...] = ()
+    nominations: Mapping[str, str] | None = msgspec.field(default_factory=dict)
+    pauses_until: int | None = None
+
+    @property
+    def waits(self) -> bool:
+        """Whether the entity waits for Pods to end."""
+        return self.answer in (PreemptionAnswer.VICTIMS, PreemptionAnswer.ONGOING)
+
+
+class Rerun(msgspec.Struct, frozen=True):
+    """The result of trying a group again without the units of lower priority.
+
+    The rerun has `succeeded` if it placed a Pod; else `text` says why not, and `fault` is set after an error.
+    `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are not
+    assumed any more. Only a success has an `outcome`.
+    """
+
+    succeeded: bool
+    text: str = ""
+    fault: Fault | None = None
+    placed: Sequence[tuple[Pod, PodShape, int]] = ()
+    outcome: GroupOutcome | None = None
+
+
+class ClearedGroup(NamedTuple):
+    """A group whose `rerun` has succeeded in `usage`, from which all evictable `units` were removed."""
+
+    entity: Entity
+    pods: Sequence[Pod]
+    units: Units
+    usage: NodeUsage
+    rerun: Rerun
+    try_again: Callable[[NodeUsage], Rerun]
+
+
+class VictimChoice(NamedTuple):
+    """The `victims` of a group, the most important first, and the nominated nodes by Pod."""
+
+    victims: Units
+    nominations: Mapping[str, str]
+
+
+class NodeWithVictims(msgspec.Struct, frozen=True):
+    """A node on which a single Pod fits if it evicts `victims`, the most important first."""
+
+    node: str
+    victims: list[DisruptionUnit]
+    violations: int
+    """How many Pods of the victims violate a PodDisruptionBudget."""
+    compared: ClassVar[tuple[str, ...]] = (
+        "more victims violate a PodDisruptionBudget",
+        "the most important victim has a higher priority",
+        "the priorities of the victims have a higher sum",
+        "there are more victims",
+        "the most important victim started earlier",
+        "the node comes later by name",
+    )
+    """For each part of `order`: why a node is worse."""
+
+    @classmethod
+    def of(cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]) -> "NodeWithVictims":
+        """`violators` is what `violating` returns."""
+        return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
+
+    def order(self) -> tuple[float | str, ...]:
+        """The sort key: the smallest is the best."""
+        pods = [(unit.priority, pod) for unit in self.victims for pod in unit.pods]
+        highest = max(unit.priority for unit in self.victims)
+        first = min(unit.started_us for unit in self.victims if unit.priority == highest)
+        return (
+            self.violations,
+            highest,
+            sum(priority + _SHIFT for priority, _ in pods),
+            len(pods),
+            -first,
+            self.node,
+        )
+
+
+Candidates: TypeAlias = tuple[Sequence[NodeWithVictims], Counter[str]]
+"""The nodes on which a single Pod fits if it evicts units, in any order, and how many of the other nodes are
+refused for each reason."""
 
 
 class Policy(Protocol):
@@ -58,16 +162,16 @@ class Policy(Protocol):
     def preferences(self, entity: Entity) -> "Sequence[Policy]":
         """These rules with fewer nodes for `entity`, the fewest first. The first that has room decides."""
 
-    def unless_paused(self, entity: Entity, found: "PreemptionResult", now: int) -> "PreemptionResult":
+    def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
         """`found`, or a pause in its place if `entity` may not evict these victims at `now`."""
 
     def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""
 
-    def victims_for_group(self, group: "ClearedGroup", now: int) -> "VictimChoice":
+    def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
         """Which of the units to evict for a group that fits once all evictable units are removed."""
 
-    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> "Candidates":
+    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:
         """The nodes among `nodes` on which a single Pod fits if it evicts some of `units`."""
 
     def is_released(self, victim: Pod, now: int) -> bool:

@@ -10,9 +10,8 @@ Sources: kube-scheduler 1.37, framework/preemption and DefaultPreemption; KEP-57
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
-from typing import ClassVar, NamedTuple, TypeAlias
+from typing import TypeAlias
 
-import msgspec
 import numpy as np
 
 from ganger.domain.kube import messages as texts
@@ -23,10 +22,16 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.group_tree import GroupOutcome
-from ganger.domain.scheduling.homogeneity import Fault
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
-from ganger.domain.scheduling.policy import Policy, Units
+from ganger.domain.scheduling.policy import (
+    Candidates,
+    ClearedGroup,
+    NodeWithVictims,
+    Policy,
+    PreemptionResult,
+    Rerun,
+    VictimChoice,
+)
 from ganger.domain.scheduling.reprieve import (
     PreemptorNodes,
     SparingOrder,
@@ -47,68 +52,6 @@ from ganger.domain.state.claims.unsupported import unsupported_choice, unsupport
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-
-_SHIFT = 2**31
-"""Makes priorities positive before they are added up, so that fewer victims have a smaller sum."""
-
-
-class PreemptionResult(msgspec.Struct, frozen=True):
-    """What preemption found for a refused entity.
-
-    If the entity `waits`, it fits once `victims` have ended; victims that are not being deleted yet must be
-    evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated nodes by Pod;
-    None means that the nominations do not change. With `pauses_until`, a pause of preemption begins.
-    """
-
-    text: str
-    answer: PreemptionAnswer = PreemptionAnswer.NONE
-    fault: Fault | None = None
-    victims: tuple[Pod, ...] = ()
-    nominations: Mapping[str, str] | None = msgspec.field(default_factory=dict)
-    pauses_until: int | None = None
-
-    @property
-    def waits(self) -> bool:
-        """Whether the entity waits for Pods to end."""
-        return self.answer in (PreemptionAnswer.VICTIMS, PreemptionAnswer.ONGOING)
-
-
-class Rerun(msgspec.Struct, frozen=True):
-    """The result of trying a group again without the units of lower priority.
-
-    The rerun has `succeeded` if it placed a Pod; else `text` says why not, and `fault` is set after an error.
-    `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are not
-    assumed any more. Only a success has an `outcome`.
-    """
-
-    succeeded: bool
-    text: str = ""
-    fault: Fault | None = None
-    placed: Sequence[tuple[Pod, PodShape, int]] = ()
-    outcome: GroupOutcome | None = None
-
-
-class ClearedGroup(NamedTuple):
-    """A group whose `rerun` has succeeded in `usage`, from which all evictable `units` were removed."""
-
-    entity: Entity
-    pods: Sequence[Pod]
-    units: Units
-    usage: NodeUsage
-    rerun: Rerun
-    try_again: Callable[[NodeUsage], Rerun]
-
-
-class VictimChoice(NamedTuple):
-    """The `victims` of a group, the most important first, and the nominated nodes by Pod."""
-
-    victims: Units
-    nominations: Mapping[str, str]
-
-
-Candidates: TypeAlias = "tuple[Sequence[NodeWithVictims], Counter[str]]"
-"""The nodes on which a single Pod fits if it evicts units, in any order, and how many of the other nodes are
-refused for each reason."""
 
 
 def preempt_for_group(
@@ -225,43 +168,6 @@ def candidates_for_pod(
     ((_, shape),) = shaped(state, [pod])
     search = _all_nodes_at_once if shape.peer is None and shape.claimant is None else _node_by_node
     return search(state, usage, shape, on_node, order)
-
-
-class NodeWithVictims(msgspec.Struct, frozen=True):
-    """A node on which a single Pod fits if it evicts `victims`, the most important first."""
-
-    node: str
-    victims: list[DisruptionUnit]
-    violations: int
-    """How many Pods of the victims violate a PodDisruptionBudget."""
-    compared: ClassVar[tuple[str, ...]] = (
-        "more victims violate a PodDisruptionBudget",
-        "the most important victim has a higher priority",
-        "the priorities of the victims have a higher sum",
-        "there are more victims",
-        "the most important victim started earlier",
-        "the node comes later by name",
-    )
-    """For each part of `order`: why a node is worse."""
-
-    @classmethod
-    def of(cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]) -> "NodeWithVictims":
-        """`violators` is what `violating` returns."""
-        return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
-
-    def order(self) -> tuple[float | str, ...]:
-        """The sort key: the smallest is the best."""
-        pods = [(unit.priority, pod) for unit in self.victims for pod in unit.pods]
-        highest = max(unit.priority for unit in self.victims)
-        first = min(unit.started_us for unit in self.victims if unit.priority == highest)
-        return (
-            self.violations,
-            highest,
-            sum(priority + _SHIFT for priority, _ in pods),
-            len(pods),
-            -first,
-            self.node,
-        )
 
 
 OnNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]

@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingCompleted, BindingFailed, DevicesDeallocated
-from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State

@@ -71,6 +71,7 @@ from ganger.domain.state.requeueing import (
     update_entity,
     update_group_entity,
 )
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     Metadata,
@@ -94,7 +95,7 @@ from ganger.domain.state.unconfirmed import keep_choice
 
 def apply(state: State, event: ev.Event) -> State:
     """The State after `event`; `state` itself stays as it is."""
-    return fold(state.copy(), (event,))
+    return fold(copy_state(state), (event,))
 
 
 def fold(state: State, events: Iterable[ev.Event]) -> State:

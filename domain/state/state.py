@@ -1,6 +1,6 @@
 """The State of one cluster at one position: what a fold of its log gives.
 
-It is mutable and has one owner; `fork` and `copy` give an independent one. It has nothing that the log does
+It is mutable and has one owner; `fork` gives an independent one. It has nothing that the log does
 not say, so that it can be thrown away and folded again.
 
 Some parts are read from events, others are derived from those: group members, what Pods use on nodes, the
@@ -705,12 +705,6 @@ class State:
         other.nominated, other.evicted = self.nominated.copy(), self.evicted.copy()
         other._remembered, other._time_limits = {}, None
         return other
-
-    def copy(self) -> "State":
-        """An equal State whose indexes are derived anew. That takes much longer than `fork`."""
-        from ganger.domain.state.snapshots.codec import copy_state  # which needs this module
-
-        return copy_state(self)
 
 
 def _is_named(key: str | None) -> bool:

@@ -15,6 +15,7 @@ from ganger.domain.describing.advice import advice_on
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Advised, Event
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
@@ -79,7 +80,7 @@ class Adviser:
 
     def _begin(self) -> SecondScheduler:
         with self._cluster.lock:
-            scheduler = self._scheduler = SecondScheduler(self._cluster, self._cluster.state.copy())
+            scheduler = self._scheduler = SecondScheduler(self._cluster, copy_state(self._cluster.state))
         self._listed = deque(scheduler.refused())
         self._began = scheduler.state.position
         self._looked = self._began, self._cluster.clock.now()

@@ -14,6 +14,7 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
 from ganger.domain.state.pre_bind import binding_events
 from ganger.domain.state.queue import Entity, LastOutcome
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
@@ -136,7 +137,7 @@ class MemoryCluster(MemoryLog):
 
 def fresh_attempt(state: State, entity: str, now: int) -> Decision:
     """The decision for `entity` if it were tried now, whatever its queue state."""
-    copy = state.copy()
+    copy = copy_state(state)
     return decide_for(copy, copy.queue.entities[entity], now)
 
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import Event, Payload, subjects
 from ganger.domain.log.upcasters import draft
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
@@ -144,4 +145,4 @@ class ListedCluster(Cluster):
         return iter(self._events[after:until])
 
     def _snapshot_at(self, position: int) -> State:
-        return self.state.copy() if 0 < position == len(self._events) else State()
+        return copy_state(self.state) if 0 < position == len(self._events) else State()

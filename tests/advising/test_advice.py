@@ -57,7 +57,7 @@ def test_no_victim_is_evicted(record: Advising) -> None:
 def test_the_verdicts_of_one_attempt_are_judged_at_the_first(
     record: Advising, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delattr(State, "copy")
+    monkeypatch.delattr("ganger.advising.adviser.copy_state")
     monkeypatch.delattr(State, "fork")
     record.see(group("g", 3), *MEMBERS, refused(MEMBERS[0]))
     record.see(node("n2"), *map(refused, MEMBERS[1:]))

@@ -14,7 +14,7 @@ from ganger.domain.nodes.claim_usage import ClaimUsage, NodeAnswers
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
@@ -43,7 +43,7 @@ def test_every_decision_is_whole_and_takes_nothing_twice(seed: int, policy: str)
         assert perform(action, cluster) or not isinstance(action, Apply) or len(action.manifests) == 1
         cluster.wait(random.choice(PAUSES))
         while decision := decide(cluster.let_nodes_act().state, cluster.now):
-            assert decide_without_kept_answers(cluster.state.copy(), cluster.now) == decision
+            assert decide_without_kept_answers(copy_state(cluster.state), cluster.now) == decision
             cluster.append(*decision.payloads)
             check_whole(cluster.state, decision)
             check_nothing_twice(cluster.state)

@@ -13,7 +13,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from support.comparing.promises import check_not_in_vain
 from support.objects.books import MemoryCluster, missed_retries
@@ -144,7 +144,7 @@ def _check(before: State, decision: Decision, after: State, now: int) -> None:
 def _decide_all(book: MemoryCluster) -> None:
     book.let_nodes_act()
     while True:
-        before = book.state.copy()
+        before = copy_state(book.state)
         decision = book.cycle()
         if decision is None:
             return

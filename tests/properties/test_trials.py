@@ -11,7 +11,7 @@ from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import device_view
 from ganger.domain.findings.edits import DeleteObject, PutObject
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.engine import open_store
 from ganger.why.counterfactuals.goal import goal_for
@@ -82,7 +82,7 @@ def test_a_trial_ends_as_a_plain_run_does(store, data):
     before = encode_state(live.cluster.state)
     cheap = outcome(live, edits)
     assert encode_state(live.cluster.state) == before
-    with patch.object(State, "fork", State.copy):
+    with patch.object(State, "fork", copy_state):
         assert outcome(live, edits) == cheap
 
 

@@ -21,7 +21,7 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, NotWatched
-from ganger.domain.state.snapshots.codec import decode_state
+from ganger.domain.state.snapshots.codec import copy_state, decode_state
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.history.gaps import gaps_between
@@ -340,7 +340,7 @@ def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(
     for name in ("disk", "gpu"):
         finding = why(cluster, POD, f"default/{name}").finding
         assert ("typo" in finding, "cannot tell" in finding) == (allowed, not allowed), finding
-    assert cluster.state.copy().listed == cluster.state.listed
+    assert copy_state(cluster.state).listed == cluster.state.listed
 
 
 def test_a_kind_is_listed_in_the_commit_of_its_first_version(

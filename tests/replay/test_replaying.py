@@ -18,7 +18,7 @@ from ganger.domain.log.scheduler_version import RULES, SCHEDULER
 from ganger.domain.log.upcasters import draft
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.replay import replay as replaying
 from ganger.replay.replay import ArchivedLog, ReplayResult, StoredLog, replay
 from ganger.store.engine import Store
@@ -73,7 +73,7 @@ def test_an_attempt_that_was_committed_after_others_wrote_decides_the_same(
     book.apply([group("extra", 2), *[pod(f"extra-{n}", cpu="500m", group="extra") for n in range(2)]])
     decision = decide(book.state, book.now)
     assert decision is not None
-    before = book.state.copy()
+    before = copy_state(book.state)
     for action in meanwhile:
         perform(action, book)
     if all(still_holds(decision, event, before) for event in book.events[before.position :]):

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.gpu.closures import DEVICE_ERROR
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.schedule import outdated_statuses
 from ganger.schedule.outdated_statuses import REVIEW_EVERY_US, OutdatedStatuses, nodes_left_out
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -87,7 +88,7 @@ def take(cluster, what, value, name):
     elif what == "relabel":
         cluster.apply(nodes(1, prefix="a", pool=value))
     elif what == "reload":
-        cluster.state = state.copy()
+        cluster.state = copy_state(state)
     elif pods := waiting if what == BINDING_REFUSED else running:
         pod = pods[value % len(pods)]
         if what != "end":

@@ -16,7 +16,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.lookup.named_like import named_like
 from ganger.history.times.moments import Moment
@@ -160,7 +160,7 @@ def test_a_takeover_counts_the_gpus_that_running_pods_request_and_claim():
     of_gpus["metadata"]["uid"] = "class"
     world.see(of_gpus, three, claiming, pod("requests", on="n"))
     world.add(*world.state.observed.handed_to(("ganger",)))
-    assert world.state.gpu.in_use == world.state.copy().gpu.in_use == {"default": 5}
+    assert world.state.gpu.in_use == copy_state(world.state).gpu.in_use == {"default": 5}
 
 
 def test_the_queue_follows_a_takeover_and_its_end():

@@ -10,6 +10,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, leaf, node, pod
@@ -154,7 +155,7 @@ def test_a_change_of_volumes_or_devices_outdates_only_decisions_about_claims(
 ) -> None:
     cluster = settled(pool(gpus(1)), claim("c"), disk_claim("d", "made", "ReadWriteOncePod"))
     cluster.apply([pod("p", resourceClaims=using("c"), volumes=mounting("d")) if has_claims else pod("p")])
-    snapshot, decision = cluster.state.copy(), decide(cluster.state, cluster.now)
+    snapshot, decision = copy_state(cluster.state), decide(cluster.state, cluster.now)
     assert decision is not None
     cluster.apply([change])
     assert still_holds(decision, cluster.events[-1], snapshot) is not has_claims

@@ -4,9 +4,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from ganger.domain.kube.profile import Profile
-from ganger.domain.nodes.node_columns import floating
+from ganger.domain.nodes.node_columns import Points, floating
 from ganger.domain.nodes.node_usage import Ask, Load, LoadAt
-from ganger.domain.nodes.plugins.score_plugin import Points, UsageScore
+from ganger.domain.nodes.plugins.score_plugin import UsageScore
 
 
 class NodeResourcesBalancedAllocation(UsageScore):

@@ -16,9 +16,8 @@ from msgspec.structs import asdict, replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile, Weights
-from ganger.domain.nodes.node_columns import Rows
+from ganger.domain.nodes.node_columns import Points, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.score_plugin import Points
 
 NAME: Final = "GPUPacking"
 WEIGHT: Final = 1_000

@@ -5,8 +5,8 @@ from collections.abc import Iterator
 import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.nodes.plugins.score_plugin import FactsScore, Points
+from ganger.domain.nodes.node_columns import NodeColumns, Points
+from ganger.domain.nodes.plugins.score_plugin import FactsScore
 
 _MEBIBYTE = 2**20
 _NEGLIGIBLE = 23 * _MEBIBYTE

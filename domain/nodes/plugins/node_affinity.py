@@ -20,10 +20,10 @@ from ganger.domain.kube.node_selectors import (
 )
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
-from ganger.domain.nodes.node_columns import Mask, NodeColumns
-from ganger.domain.nodes.node_selection import matching, with_label
+from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points
+from ganger.domain.nodes.node_selection import any_matching, matching, selected
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
-from ganger.domain.nodes.plugins.score_plugin import FactsScore, Points
+from ganger.domain.nodes.plugins.score_plugin import FactsScore
 
 _MOST = 3
 
@@ -42,7 +42,7 @@ class NodeAffinity(NodeFilter, FactsScore):
         for key, value in shape.node_selector:
             if node.labels.get(key) != value:
                 return True
-        return shape.required is not None and not _any_matching(NodeColumns((node,)), shape.required)[0]
+        return shape.required is not None and not any_matching(NodeColumns((node,)), shape.required)[0]
 
     def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """The first selected label that it does not have, or that it meets no required term."""
@@ -55,12 +55,7 @@ class NodeAffinity(NodeFilter, FactsScore):
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """As `rules_out`, for all nodes."""
-        fit = np.ones(len(columns), dtype=np.bool_)
-        for key, value in shape.node_selector:
-            fit &= with_label(columns, Requirement(key, "In", (value,)))
-        if shape.required is not None:
-            fit &= _any_matching(columns, shape.required)
-        return ~fit
+        return ~selected(columns, shape)
 
     def only_nodes(self, shape: PodShape) -> frozenset[str] | None:
         """The nodes that required terms name, if every term is about names; else None.
@@ -112,13 +107,6 @@ def _lacked(difference: LabelDifference, wanted: Requirement, nodes: Sequence[No
     if values := Counter(node.labels[wanted.key] for node in nodes if wanted.key in node.labels):
         return f"{which} {'has' if wanted.operator == 'In' else 'matches'} {text} ({_values(values)})"
     return f"{which} has the label {text}"
-
-
-def _any_matching(columns: NodeColumns, terms: tuple[Term, ...]) -> Mask:
-    fit = np.zeros(len(columns), dtype=np.bool_)
-    for term in terms:
-        fit |= matching(columns, term)
-    return fit
 
 
 def _names(term: Term) -> frozenset[str] | None:

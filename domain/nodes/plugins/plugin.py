@@ -7,7 +7,7 @@ Other packages can have filters, too (docs/plugins.md): subclasses of NodeFilter
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, ClassVar, Literal, NamedTuple
+from typing import ClassVar, Literal, NamedTuple
 
 import numpy as np
 
@@ -17,10 +17,8 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.topology_counts import TopologyCounts
 from ganger.domain.nodes.verdict import Verdict, unresolvable_verdict
-
-if TYPE_CHECKING:
-    from ganger.domain.nodes.topology_counts import TopologyCounts
 
 
 class PodOnNode(NamedTuple):
@@ -142,13 +140,13 @@ class TopologyFilter(Filter):
     """
 
     @abstractmethod
-    def verdict(self, counts: "TopologyCounts", size: int) -> Verdict:
+    def verdict(self, counts: TopologyCounts, size: int) -> Verdict:
         """The refused of `size` nodes with the reasons."""
 
     @abstractmethod
-    def narrow(self, nodes: Mask, counts: "TopologyCounts") -> None:
+    def narrow(self, nodes: Mask, counts: TopologyCounts) -> None:
         """Take out of `nodes` those that `verdict` refuses."""
 
     @abstractmethod
-    def allows(self, row: int, counts: "TopologyCounts") -> bool:
+    def allows(self, row: int, counts: TopologyCounts) -> bool:
         """Whether `verdict` does not refuse the node in `row`."""

@@ -6,21 +6,16 @@ the points depend on: the fast ways of placing keep what a placement cannot chan
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import TYPE_CHECKING, ClassVar, TypeAlias
+from typing import ClassVar
 
 import numpy as np
-from numpy.typing import NDArray
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
-from ganger.domain.nodes.node_columns import NodeColumns, Rows, Whole
+from ganger.domain.nodes.node_columns import NodeColumns, Points, Rows, Whole
 from ganger.domain.nodes.node_usage import Ask, Load, LoadAt
-
-if TYPE_CHECKING:
-    from ganger.domain.nodes.topology_counts import TopologyCounts
-
-Points: TypeAlias = NDArray[np.int64]
+from ganger.domain.nodes.topology_counts import TopologyCounts
 
 
 class Score(ABC):
@@ -88,7 +83,7 @@ class TopologyScore(Score):
     """A score that reads the Pods in the whole topology domain of a node: any Pod can change any node."""
 
     @abstractmethod
-    def among(self, counts: "TopologyCounts", rows: Rows) -> Callable[[], Points | None]:
+    def among(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
         """What gives the points of `rows`, which are all feasible nodes, whenever it is called.
 
         It follows `counts` as Pods are placed. None stands for no difference between nodes.

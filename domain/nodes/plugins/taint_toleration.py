@@ -12,8 +12,6 @@ from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import (
     CORDON_KEY,
-    NO_EXECUTE,
-    NO_SCHEDULE,
     PREFER_NO_SCHEDULE,
     Taint,
     Toleration,
@@ -21,9 +19,10 @@ from ganger.domain.kube.taints import (
     written,
 )
 from ganger.domain.kube.wording import named
-from ganger.domain.nodes.node_columns import Mask, NodeColumns
+from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points
+from ganger.domain.nodes.node_selection import repelled, untolerated
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait
-from ganger.domain.nodes.plugins.score_plugin import FactsScore, Points
+from ganger.domain.nodes.plugins.score_plugin import FactsScore
 
 _MOST = 3
 
@@ -44,7 +43,7 @@ class TaintToleration(NodeFilter, FactsScore):
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` has a NoSchedule or NoExecute taint that the Pod does not tolerate."""
-        return bool(node.taints) and _repelled(node.taints, shape)
+        return bool(node.taints) and repelled(node.taints, shape)
 
     def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
         """The taints that it does not tolerate."""
@@ -52,7 +51,7 @@ class TaintToleration(NodeFilter, FactsScore):
 
     def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """As `rules_out`, for all nodes."""
-        return columns.by_taints(lambda taints: _repelled(taints, shape), np.bool_)
+        return untolerated(columns, shape)
 
     def raw(self, columns: NodeColumns, shape: PodShape) -> Points:
         """How many PreferNoSchedule taints of each node the Pod does not tolerate."""
@@ -98,10 +97,3 @@ def taints_in_the_way(node: NodeFacts, tolerations: Sequence[Toleration]) -> Nod
             return NodeTrait("is", text)
     what = "the taint" if len(keys) == 1 else "the taints"
     return NodeTrait("has", f"{what} {named(map(written, keys.values()))}") if keys else None
-
-
-def _repelled(taints: tuple[Taint, ...], shape: PodShape) -> bool:
-    return any(
-        taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not tolerated(taint, shape.tolerations)
-        for taint in taints
-    )

@@ -25,15 +25,15 @@ from ganger.domain.scheduling.gpu.victim_plan import Planner
 from ganger.domain.scheduling.gpu.victim_resources import Free, Resources
 from ganger.domain.scheduling.group_tree import Placed
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
-from ganger.domain.scheduling.policy import Policy, Units
-from ganger.domain.scheduling.preemption import (
+from ganger.domain.scheduling.policy import (
     Candidates,
     ClearedGroup,
     NodeWithVictims,
+    Policy,
+    Units,
     VictimChoice,
-    candidates_for_pod,
-    units_by_node,
 )
+from ganger.domain.scheduling.preemption import candidates_for_pod, units_by_node
 from ganger.domain.scheduling.reprieve import find_victims, remove_units
 from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.objects import Pod

@@ -13,7 +13,7 @@ from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.log.events import HeldRoom
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.branches import branch_of, members_of

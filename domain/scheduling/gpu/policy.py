@@ -20,8 +20,16 @@ from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, 
 from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.policy import Attempt, Order, Policy, Units
-from ganger.domain.scheduling.preemption import Candidates, ClearedGroup, PreemptionResult, VictimChoice
+from ganger.domain.scheduling.policy import (
+    Attempt,
+    Candidates,
+    ClearedGroup,
+    Order,
+    Policy,
+    PreemptionResult,
+    Units,
+    VictimChoice,
+)
 from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod

@@ -9,7 +9,7 @@ import msgspec
 from ganger.domain.devices.allocations import AllocatedDevice, allocation_of
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.log import events as ev
-from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.pod_claims import used_claims
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State

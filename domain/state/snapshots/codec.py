@@ -106,7 +106,10 @@ def encoded_parts(state: State) -> dict[str, object]:
 
 
 def copy_state(state: State) -> State:
-    """An equal State. It shares the specs of Pods, which never change and can be most of a State."""
+    """Return an equal State whose indexes are derived anew. That takes much longer than `State.fork`.
+
+    It shares the specs of Pods, which never change and can be most of a State.
+    """
     image = _image_of(state)
     specs, image.pods.specs.values = image.pods.specs.values, []
     copy = _decoded(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))

@@ -11,6 +11,7 @@ from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.taint_meanings import may_be_tolerated
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.why.trial.dry_run_scheduler import Opinion
 from ganger.worker.cluster import Cluster
@@ -74,7 +75,7 @@ def _fits_without_taints(opinion: Opinion) -> bool:
     tainted = [facts for facts in map(nodes.facts, nodes.names()) if facts.taints]
     if not tainted:
         return False
-    state = opinion.before.copy()
+    state = copy_state(opinion.before)
     for facts in tainted:
         stay = (each for each in facts.taints if each.key.startswith(_OF_ROLES) or not may_be_tolerated(each))
         state.nodes.put(replace(facts, taints=tuple(stay)))

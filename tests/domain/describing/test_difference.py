@@ -3,6 +3,7 @@ from hypothesis import given
 from ganger.domain.describing.difference import difference
 from ganger.domain.log.events import Event
 from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from support.objects.strategies import logs
 
@@ -13,7 +14,7 @@ TURNED = {"created": "deleted", "deleted": "created"}
 def test_a_state_does_not_differ_from_itself(events: list[Event]) -> None:
     state = fold(State(), events)
 
-    assert difference(state, state.copy(), then=state.at, now=state.at).same
+    assert difference(state, copy_state(state), then=state.at, now=state.at).same
 
 
 @given(logs(min_size=2))

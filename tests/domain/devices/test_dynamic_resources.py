@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.devices.claim_entries import ClaimEntry
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
-from ganger.domain.nodes.plugins.claims.claim_plugin import FITS, NodeAnswer, PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, NodeAnswer, PodRefused
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster, ContainerRequest, Generated
 from ganger.domain.nodes.plugins.claims.dynamic_resources import (
     CANNOT_ALLOCATE,

@@ -14,7 +14,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.books import MemoryCluster, missed_retries
 from support.objects.build import MemoryLog, fact, group, node, pod
@@ -189,7 +189,7 @@ def test_a_decision_that_survives_is_sound_where_it_lands(
     book.apply(EXTRA)
     decision = decide(book.state, book.now)
     assert decision is not None
-    before = book.state.copy()
+    before = copy_state(book.state)
     for action in meanwhile:
         perform(action, book)
     if not all(still_holds(decision, event, before) for event in book.events[before.position :]):

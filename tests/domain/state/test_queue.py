@@ -12,6 +12,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.backoff import backoff_us, due_after
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
+from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.books import MemoryCluster, missed_retries
 from support.objects.build import MemoryLog, fact, group, key_of, node, pod
 from support.objects.strategies import books
@@ -404,7 +405,7 @@ def test_the_indexes_find_whom_a_search_finds(book: MemoryCluster, seconds: list
 
 @given(books(min_size=8))
 def test_the_next_due_moment_is_the_first_at_which_somebody_is_due(book: MemoryCluster) -> None:
-    queue = book.state.copy().queue
+    queue = copy_state(book.state).queue
     due = queue.next_due()
     if due is None:
         assert queue._first_due_by_search(book.now + 10**9 * SECOND) is None

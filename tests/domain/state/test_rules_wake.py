@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.queue import Lane, LastOutcome
-from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.build import Manifest, MemoryLog, fact, group, key_of, node, pod
 
@@ -189,7 +189,7 @@ def test_what_helps_wakes(before: list[Manifest], waiting: Manifest, event: ev.P
 
 def could_start(state: State, name: str, now: int) -> bool:
     """Whether an attempt at the entity `name`, made now, would bind a Pod."""
-    state = state.copy()
+    state = copy_state(state)
     for other in [each for each in state.queue.entities if each != name]:
         state.queue.drop(other)
     entity = state.queue.entities[name]

@@ -16,7 +16,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import apply, fold
-from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.snapshots.codec import FORMAT, copy_state, decode_state, encode_state
 from ganger.domain.state.snapshots.columns import PodColumns
 from ganger.domain.state.state import State
 from support.objects.books import MemoryCluster
@@ -129,7 +129,7 @@ def test_an_entity_is_there_for_what_waits_and_for_nothing_else(book: MemoryClus
 @given(books(min_size=8), st.randoms(use_true_random=False))
 def test_a_copy_goes_its_own_way(book: MemoryCluster, random: Random) -> None:
     before = encode_state(book.state)
-    copy = book.state.copy()
+    copy = copy_state(book.state)
     position = copy.position
     fold(copy, [Event(position + 1, book.now, fact(pod(f"new-{random.random()}", node="n0")))])
     fold(copy, [Event(position + 2, book.now, fact(node("new")))])
@@ -169,7 +169,7 @@ def test_bytes_that_are_no_state(body: bytes, text: str) -> None:
 def test_equal_logs_give_equal_bytes_whatever_came_and_went() -> None:
     """A State says how things are, not how they came to be so: dead Pods leave no trace but positions."""
     story = MemoryLog(node("n"), pod("a", group="g"), pod("b"))
-    bound_first = story.state.copy()
+    bound_first = copy_state(story.state)
     for name in ("b", "a"):
         bound = ev.PodBound(pod=f"default/{name}", uid=f"uid-of-{name}", node="n")
         fold(bound_first, [Event(bound_first.position + 1, 0, bound)])

@@ -10,7 +10,7 @@ from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.state.reducer import fold
-from ganger.domain.state.snapshots.codec import encode_state
+from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
 
@@ -59,7 +59,7 @@ def test_pods_of_a_job_share_their_equal_labels() -> None:
 def test_a_copy_of_a_state_shares_specs_but_no_pods() -> None:
     body = msgspec.Raw(canonical({"metadata": {"name": "p", "namespace": "a"}}))
     state = fold(State(), [Event(1, 0, PodAdded(key="a/p", object=body))])
-    copy = state.copy()
+    copy = copy_state(state)
     assert encode_state(copy) == encode_state(state)
     assert copy.pods["a/p"] is not state.pods["a/p"]
     assert copy.pods["a/p"].spec is state.pods["a/p"].spec

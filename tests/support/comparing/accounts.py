@@ -12,6 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.gpus.counts import total_of
 from ganger.domain.jobs.life import Stage
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.read_scope import LISTS
@@ -51,7 +52,7 @@ class Job(NamedTuple):
 
 
 def jobs_of(cluster: Cluster) -> list[Job]:
-    state, now = cluster.state.copy(), cluster.clock.now()
+    state, now = copy_state(cluster.state), cluster.clock.now()
     listed = {each.job.subject: each for each in overview_at(cluster, None, None).items}
     groups = sorted(report_of(projection_of(cluster), by="job").groups, key=lambda each: str(each.created))
     rows = {Ref(str(each.kind).partition(".")[0], str(each.namespace), each.name): each for each in groups}

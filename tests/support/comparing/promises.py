@@ -6,6 +6,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.pod_rules import pod_rules_apply
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from support.objects.books import fresh_attempt
 
@@ -46,7 +47,7 @@ def check_not_in_vain(state: State, attempt: ev.GroupAttempted, now: int) -> Non
     what one group takes there is not there for the next. Members of a PodGroup that failed in the rerun
     are promised a place, too, and get none.
     """
-    gone = state.copy()
+    gone = copy_state(state)
     for key in attempt.victims:
         pod = gone.pods[key]
         deleted = ev.PodDeleted(key=key, uid=pod.uid, group=pod.group, node=pod.node)

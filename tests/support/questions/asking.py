@@ -10,6 +10,7 @@ from tempfile import TemporaryDirectory
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.upcasters import draft
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.log import EventLog
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.answer.explanation import Explanation
@@ -35,7 +36,7 @@ def report(name: str) -> list[Manifest]:
 def case_of(objects: Iterable[Manifest], subject: str) -> Iterator[Case]:
     """The Case of `subject`, such as `Job/team/train`, at the time of the newest object."""
     with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as cluster:
-        yield Case(cluster, cluster.state.copy(), cluster.state.at, Ref.of(subject))
+        yield Case(cluster, copy_state(cluster.state), cluster.state.at, Ref.of(subject))
 
 
 def answer(objects: Iterable[Manifest], subject: str, *, forks: int = 0) -> Explanation:

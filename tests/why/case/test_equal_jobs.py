@@ -11,6 +11,7 @@ from benchmarks.kueue_sweep import write_sweep
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.tree import QuotaTree
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.why import overview
 from ganger.why.checks.scheduling.no_room import NoRoom
@@ -37,7 +38,7 @@ def cluster(tmp_path):
 
 
 def test_each_job_has_the_findings_of_why(cluster):
-    jobs = unstarted_jobs(cluster, cluster.state.copy(), cluster.state.at, None)
+    jobs = unstarted_jobs(cluster, copy_state(cluster.state), cluster.state.at, None)
     assert len(jobs) == 9
     for each in jobs:
         ref, now = Ref(each.job.kind, each.job.namespace, each.job.name), cluster.state.at

@@ -12,6 +12,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
@@ -125,7 +126,7 @@ def test_a_tenant_is_not_told_which_gang_comes_first(stored):
 
 def test_diff_and_the_story_tell_of_a_hold(stored):
     memory = behind(waited_s=600, activeDeadlineSeconds=7200)
-    before, then = memory.state.copy(), memory.now
+    before, then = copy_state(memory.state), memory.now
     changes = difference(before, memory.run(2400).state, then=then, now=memory.now).objects
     assert [(each.object, [(one.field, one.after) for one in each.fields]) for each in changes] == [
         (BIG, [("heldNodes", "n[0-1]")])

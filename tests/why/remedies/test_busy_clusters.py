@@ -10,6 +10,7 @@ from ganger.cli.text.short_answer import USUAL_LINES
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import configuration
@@ -53,7 +54,7 @@ def test_where_ganger_schedules_new_nodes_start_the_job_or_one_of_its_rivals(num
         assert (live.cluster.state.policy is not None) == (policy == "gpu")
         waiting = list(live.cluster.state.queue.entities)
         ref = Ref.of(waiting[len(waiting) // 2])
-        case = Case(live.cluster, live.cluster.state.copy(), live.clock.now(), ref)
+        case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), ref)
         (nodes,) = (each for each in advised(case, SearchBudget(2000)).remedies if each.kind == "addNodes")
         has_started = starts(live.cluster, live.clock, ref.kind, ref.key, nodes)
         assert has_started or set(nodes.rivals) - set(live.cluster.state.queue.entities)

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store
 from ganger.whatif.tried_help import HelpTrials
@@ -49,7 +50,7 @@ def a_cluster(store: Store, make: Make) -> Live:
 
 def offered(live: Live, subject: str, budget: SearchBudget | None = None) -> HelpfulChanges:
     kind, _, key = subject.partition("/")
-    state = live.cluster.state.copy()
+    state = copy_state(live.cluster.state)
     return help_for(live.cluster, state, kind, key, now=live.clock.now(), budget=budget or SearchBudget())
 
 
@@ -561,7 +562,7 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
 def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]) -> None:
     make = then(*batches)
     live = a_cluster(store, make)
-    case = Case(live.cluster, live.cluster.state.copy(), live.clock.now(), Ref.of(GANG))
+    case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), Ref.of(GANG))
     remedies = advised(case, SearchBudget(None)).remedies
     changes = [each for each in remedies if each.proved and each.edits and not each.rivals]
     event(f"{len(changes)} changes")

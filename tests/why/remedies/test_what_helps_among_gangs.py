@@ -7,6 +7,7 @@ from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, PutObject
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.why.counterfactuals.cordons import remove_cordon
@@ -40,7 +41,7 @@ def trial_after(store, *batches):
     live = Live(store, f"c{next(_streams)}")
     for batch in filter(None, batches):
         live.apply(*batch).settle().wait(1)
-    return Trial(live.cluster, live.cluster.state.copy(), live.clock.now())
+    return Trial(live.cluster, copy_state(live.cluster.state), live.clock.now())
 
 
 def offered(trial, **options):
@@ -193,6 +194,6 @@ def test_a_gang_by_labels_is_offered_a_priority_where_ganger_schedules(store):
     for name in ("running", "wanted"):
         world.add_gang(name, 2)
         world.run()
-    trial = Trial(world.cluster, world.state.copy(), world.clock.now())
+    trial = Trial(world.cluster, copy_state(world.state), world.clock.now())
     found = changes_on(trial, "PodGroup", "ns/wanted", SearchBudget()).changes
     assert {each.kind for each in found} == {"addNodes", "delete", "raisePriority"}

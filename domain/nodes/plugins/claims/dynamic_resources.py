@@ -25,15 +25,15 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.domain.nodes.plugins.claims.claim_plugin import (
+from ganger.domain.nodes.node_columns import Points
+from ganger.domain.nodes.plugins.claims.claim_cycle import (
     FITS,
     ClaimCycle,
-    ClaimPlugin,
-    ClaimScore,
     NodeAnswer,
     PodRefused,
     Reservation,
 )
+from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster, ContainerRequest
 from ganger.domain.nodes.plugins.claims.extended_resources import (
     extended_claim,
@@ -42,7 +42,6 @@ from ganger.domain.nodes.plugins.claims.extended_resources import (
     made_claims,
 )
 from ganger.domain.nodes.plugins.claims.pod_claims import UsedClaim, used_claims
-from ganger.domain.nodes.plugins.score_plugin import Points
 
 CANNOT_ALLOCATE = "cannot allocate all claims"
 NOT_AVAILABLE = "resourceclaim not available on the node"

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.devices.resource_claims import ClaimConsumer, ResourceClaimFacts
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
-from ganger.domain.nodes.plugins.claims.claim_plugin import PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.claimant import Claimant
 
 

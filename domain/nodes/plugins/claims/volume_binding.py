@@ -10,14 +10,8 @@ from typing import NamedTuple, Self
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log.events import VolumeChosen
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
-from ganger.domain.nodes.plugins.claims.claim_plugin import (
-    ClaimCycle,
-    ClaimPlugin,
-    ClaimScore,
-    NodeAnswer,
-    PodRefused,
-    Reservation,
-)
+from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, NodeAnswer, PodRefused, Reservation
+from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.volume_reach import alike_nodes, reaching_all, reaching_any
 from ganger.domain.nodes.plugins.claims.volume_users import existing_claim

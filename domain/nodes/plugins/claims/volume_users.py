@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Self
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimCycle, D, PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, D, PodRefused
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.needs import VolumeNeeds

@@ -6,7 +6,7 @@ from ganger.domain.describing.figures import EvictedUnit, Preemption, Preemption
 from ganger.domain.kube.node_names import compressed
 from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.scheduling.policies import policy_of
-from ganger.domain.scheduling.preemption import NodeWithVictims as Node
+from ganger.domain.scheduling.policy import NodeWithVictims as Node
 from ganger.domain.scheduling.preemption import units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
 from ganger.domain.scheduling.victims import allowances, subject_of, violating

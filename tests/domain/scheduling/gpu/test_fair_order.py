@@ -14,6 +14,7 @@ from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.retry import has_effect, next_decision
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Lane, LastOutcome
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.testing.manifests import configuration
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.suite.rounds import rounds
@@ -60,7 +61,7 @@ def test_priority_comes_first_and_then_the_namespace_with_the_older_next_job():
 def test_usage_is_counted_when_the_policy_changes():
     cluster = GpuCluster(*nodes(1), policy="kube-scheduler").submit(job_in("a", "a", 3, runs=9))
     cluster.configure(configuration(ganger={"policy": "gpu"}))
-    assert cluster.state.gpu.in_use == cluster.state.copy().gpu.in_use == {"a": 3}
+    assert cluster.state.gpu.in_use == copy_state(cluster.state).gpu.in_use == {"a": 3}
     assert cluster.run(9).state.gpu.in_use == {}
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.lookup.jobs import all_jobs, job_of
 from ganger.why.case.case import Case
 from support.objects.job_objects import (
@@ -178,7 +179,7 @@ def test_the_owners_of_a_manifest_are_read_once(monkeypatch):
         read, reading = [], case.cluster.manifests_at
         monkeypatch.setattr(case.cluster, "manifests_at", lambda some: read.extend(some) or reading(some))
         refs = all_jobs(case.cluster, case.state, None)
-        views = [Case(case.cluster, case.state.copy(), case.now, ref).job for ref in refs]
+        views = [Case(case.cluster, copy_state(case.state), case.now, ref).job for ref in refs]
         assert [len(view.pods) for view in views] == [1, 1, 1]
         assert job_of(case.cluster, case.state, views[1].pods[0]) == Ref("Job", "team", "job-1")
         assert len(read) == len(pods)
