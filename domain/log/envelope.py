@@ -10,6 +10,13 @@ from typing import Any
 
 import msgspec
 
+SCHEDULER = "scheduler"
+USER = "user"
+IMPORT = "import"
+OBSERVER = "observer"
+"""The actors of events, in this order: ganger's decisions, users' requests, recorded facts that are imported
+for ganger to decide on, and facts that are observed in a real cluster."""
+
 
 class Draft(msgspec.Struct, frozen=True, kw_only=True):
     """An event that is not appended yet, so that it has no position and time.

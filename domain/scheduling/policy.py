@@ -1,4 +1,4 @@
-"""A policy: the choices that the cycle and preemption leave open, and the types of their arguments and results.
+"""A policy: the choices that the cycle and preemption leave open, and the types of these choices.
 
 The implementations are `policies.KubeSchedulerRules` and `gpu.policy.GpuRules`. See `policies.policy_of`.
 """

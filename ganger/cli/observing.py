@@ -22,7 +22,8 @@ from ganger.sources.reading.following import follow
 from ganger.sources.reading.later_list import two_lists
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import SMALL, Cluster
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import SMALL
 from ganger.worker.listed_cluster import ListedCluster
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from ganger.store.errors import StoreError, StoreMissing
 from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
-from ganger.worker.missing_snapshots import save_missing_snapshots
+from ganger.worker.folded_log import save_missing_snapshots
 
 
 @contextmanager

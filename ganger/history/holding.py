@@ -24,8 +24,8 @@ from ganger.history.times.moments import Moment
 from ganger.history.wait import WaitInState, deleted_since, holder_of, merged, wait_in
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, BEYOND
-from ganger.worker.cluster import Cluster, manifest_in
-from ganger.worker.object_views import record_of
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import manifest_in, record_of
 
 MOST_ATTEMPTS: Final = 1_000
 MOST_HELD: Final = 100

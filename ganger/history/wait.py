@@ -28,7 +28,8 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owner_of
 from ganger.history.history import attempt_of, newest_of
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
-from ganger.worker.cluster import Cluster, manifest_in
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import manifest_in
 
 MOST_LISTED: Final = 100
 """Holders, and those that started first, which an answer has at most."""

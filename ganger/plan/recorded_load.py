@@ -34,7 +34,8 @@ from ganger.plan.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, Rec
 from ganger.plan.recorded_workloads import RecordedWorkloads
 from ganger.report.pod_life import Seen
 from ganger.report.tracker import JobTracker
-from ganger.worker.cluster import Cluster, first_state
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import first_state
 
 _NOT_OF_A_GROUP: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")
 _OF_NODES: Final = ("DaemonSet", "Node")

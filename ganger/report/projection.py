@@ -30,7 +30,8 @@ from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
 from ganger.store.report_cache import Kept, ReportCache
-from ganger.worker.cluster import Cluster, first_state
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import first_state
 from ganger.worker.listed_cluster import ListedCluster
 
 STEP: Final = 20_000

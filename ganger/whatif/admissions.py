@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -19,7 +20,6 @@ from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.kueue_turns import case_in, holds_quota, kueue_turns
 from ganger.whatif.submissions import QueueAnswer, Submission, jobs_among, submitted
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import USER
 
 
 class WorkloadOutcome(WhatIfPart, frozen=True, kw_only=True):

@@ -4,13 +4,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.log.envelope import USER
 from ganger.domain.workloads.foreign.kueue import Kueue
 from ganger.domain.workloads.foreign.registry import adapter_for
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in
 from ganger.why.trial.as_observed import as_observed
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import USER, Cluster
+from ganger.worker.cluster import Cluster
 
 
 def is_gang(manifest: Mapping[str, Any]) -> bool:

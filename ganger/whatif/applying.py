@@ -20,6 +20,7 @@ from ganger.domain.findings.edits import PutObject
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.node_selectors import label_selector_of, selects
 from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
@@ -33,7 +34,7 @@ from ganger.whatif.manifest_checks import check_manifest, refuse
 from ganger.why.trial.read_edits import declared_for, read_edit, ref_of
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import USER, Cluster
+from ganger.worker.cluster import Cluster
 
 
 def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[RequestOutcome]:

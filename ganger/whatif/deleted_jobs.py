@@ -6,6 +6,7 @@ from itertools import chain
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, Kind, kind_named, known_kind
+from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import ObjectGone, Payload
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.lookup.jobs import all_jobs
@@ -15,7 +16,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import stored_workload
 from ganger.why.trial.read_edits import deletion_of
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import USER, Cluster
+from ganger.worker.cluster import Cluster
 
 
 def kind_to_delete(word: str) -> Kind:

@@ -18,7 +18,7 @@ from ganger.domain.kube.node_selectors import selects
 from ganger.domain.kube.taints import NO_EXECUTE, tolerated, written
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import number_of
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import USER, canonical
 from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, counted_among
 from ganger.domain.state.objects import Pod
@@ -28,7 +28,7 @@ from ganger.domain.workloads.jobs.reader import is_active
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum
-from ganger.worker.cluster import USER, Cluster, random_uid
+from ganger.worker.cluster import Cluster, random_uid
 
 _MIRROR: Final = "kubernetes.io/config.mirror"
 _OF_TEMPLATE: Final = ("annotations", "labels", "namespace", "ownerReferences")

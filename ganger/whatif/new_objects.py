@@ -13,6 +13,7 @@ from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
+from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers import kueue
@@ -34,7 +35,6 @@ from ganger.why.trial.as_observed import as_observed
 from ganger.why.trial.read_edits import read_edit
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import USER
 
 MOST_PODS: Final = 100
 """Only so many single Pods of a change are judged one by one."""

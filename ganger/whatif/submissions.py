@@ -14,6 +14,7 @@ from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import POD
+from ganger.domain.log.envelope import USER
 from ganger.domain.workloads.controllers.kueue import (
     DEFAULT_QUEUE,
     IN_DEFAULT_QUEUE,
@@ -39,7 +40,6 @@ from ganger.why.remedies.judging import doubts_placement
 from ganger.why.trial.queue_placing import QueuePlacing
 from ganger.why.trial.read_edits import declared_for
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.cluster import USER
 
 _EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""

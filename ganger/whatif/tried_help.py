@@ -16,6 +16,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime
@@ -32,7 +33,7 @@ from ganger.why.counterfactuals.goal import goal_for
 from ganger.why.counterfactuals.would_help import waiting_entity
 from ganger.why.kept_help import FoundHelp, HelpQuestion, KeptAnswers, KeptHelp, change_names
 from ganger.why.trial.trial import Trial
-from ganger.worker.cluster import USER, Cluster
+from ganger.worker.cluster import Cluster
 
 MOST_EVENTS: Final = 55_000
 """The limit of work for both forks together."""

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
-from ganger.domain.log.envelope import encode_line
+from ganger.domain.log.envelope import OBSERVER, encode_line
 from ganger.domain.log.events import Event, Payload, subjects
 from ganger.domain.log.upcasters import draft
 from ganger.domain.state.snapshots.codec import copy_state
@@ -19,7 +19,7 @@ from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
 from ganger.store.log import BEYOND, PAGE, Alongside, EventLog
 from ganger.worker.clocks import Clock
-from ganger.worker.cluster import OBSERVER, Cluster
+from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.store.engine import Store

@@ -12,6 +12,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import PositionConflict
+from ganger.domain.log.envelope import SCHEDULER
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.scheduling.decision import Decision
@@ -21,7 +22,7 @@ from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
 from ganger.worker import kubelet, podgc
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import SCHEDULER, Cluster
+from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager
 from ganger.worker.livelock import bounded_steps
 from ganger.worker.schedulable import Schedulable

@@ -1,19 +1,23 @@
 """Objects as Kubernetes shows them: the manifest from the log, with the current state added."""
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 import msgspec
+from msgspec import UNSET
 
 from ganger.domain.admission.priority import SYSTEM_CLASSES, SYSTEM_DESCRIPTIONS
-from ganger.domain.kube.kinds import PRIORITY_CLASS
+from ganger.domain.errors import CorruptLog, Expired
+from ganger.domain.kube.kinds import PRIORITY_CLASS, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.events import Deletion
+from ganger.domain.log.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
 from ganger.domain.state.budgets import Counted, counted
 from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.objects import Condition, Group, NodeRecord, Pod, StoredObject
 from ganger.domain.state.state import State
+from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
+from ganger.worker.folded_log import FoldedLog
 
 Record = Pod | Group | NodeRecord | StoredObject
 
@@ -46,6 +50,89 @@ _SYSTEM_UIDS = {
 
 Visible = Record | SystemClass
 """What the State has about an object that can be read."""
+
+
+class ObjectViews(FoldedLog):
+    """A FoldedLog that shows its objects, with the manifests that it reads from its events."""
+
+    def count(self, kind: Kind) -> int:
+        """How many objects of a kind there are. Never waits; 0 while the State is computed again."""
+        state = self._state
+        return 0 if state is None else len(records_of(state, kind.name))
+
+    def manifest_at(self, position: int) -> dict[str, Any]:
+        """The manifest in the event at `position`. Raises CorruptLog if it has none."""
+        return manifest_in(self.event(position))
+
+    def manifests_at(self, positions: Collection[int]) -> dict[int, dict[str, Any]]:
+        """The manifests at `positions`. Raises CorruptLog if an event has none, Expired if it is gone."""
+        found = {position: manifest_in(each) for position, each in self.events_at(positions).items()}
+        missing = set(positions).difference(found)
+        if missing:
+            raise Expired(f"there is no event at position {min(missing)}")
+        return found
+
+    def shown(
+        self, kind: Kind, key: str, state: State | None = None, now: int | None = None
+    ) -> dict[str, Any] | None:
+        """The object as Kubernetes shows it, now or in `state` at `now`; None if it does not exist.
+
+        The default of `now` for a past State is the time of its last event.
+        """
+        then = self.state if state is None else state
+        record = visible_of(then, kind.name, key)
+        if record is None:
+            return None
+        manifest = record.body if isinstance(record, SystemClass) else self.manifest_at(record.manifest)
+        return as_shown(self.seen(record, state, now), manifest, counts_of(then, kind.name, [key]).get(key))
+
+    def seen(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
+        """`record` as it appears in `state` at `now`; by default, in the current State and time."""
+        if now is None:
+            now = self.clock.now() if state is None else state.at
+        return record_at(self.state if state is None else state, record, now)
+
+    def shown_all(
+        self,
+        kind: Kind,
+        *,
+        namespace: str | None = None,
+        state: State | None = None,
+        now: int | None = None,
+    ) -> list[dict[str, Any]]:
+        """All objects of a kind as Kubernetes shows them, by namespace and name; `now` as for `shown`."""
+        then = self.state if state is None else state
+        records = all_visible(then, kind.name)
+        wanted = [
+            self.seen(record, state, now)
+            for key, record in sorted(records.items())
+            if namespace is None or key.startswith(f"{namespace}/")
+        ]
+        return list(self.shown_records(wanted, counts_of(then, kind.name, [each.key for each in wanted])))
+
+    def shown_records(
+        self, records: Sequence[Visible], counts: Mapping[str, Counted]
+    ) -> Iterator[dict[str, Any]]:
+        """The objects of `records` as Kubernetes shows them, in the same order, read page by page.
+
+        `counts` has the computed status of PodDisruptionBudgets without a status, by key.
+        """
+        for start in range(0, len(records), MANIFESTS_AT_A_TIME):
+            page = records[start : start + MANIFESTS_AT_A_TIME]
+            manifests = self.manifests_at(
+                [record.manifest for record in page if not isinstance(record, SystemClass)]
+            )
+            for record in page:
+                manifest = record.body if isinstance(record, SystemClass) else manifests[record.manifest]
+                yield as_shown(record, manifest, counts.get(record.key))
+
+
+def manifest_in(event: Event) -> dict[str, Any]:
+    payload = event.payload
+    if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
+        manifest: dict[str, Any] = msgspec.json.decode(payload.object)
+        return manifest
+    raise CorruptLog(f"{type(payload).__name__} contains no manifest", position=event.position)
 
 
 def record_of(state: State, kind: str, key: str) -> Record | None:

@@ -6,12 +6,11 @@ Source: Kubernetes 1.37, pkg/controller/podgc; decision 11.
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import decode_line
+from ganger.domain.log.envelope import IMPORT, decode_line
 from ganger.domain.state.objects import Absence
 from ganger.domain.state.state import State
 from ganger.store.log import EventLog
 from ganger.worker.batch import Batch
-from ganger.worker.cluster import IMPORT
 from ganger.worker.kubelet import status_of
 
 ACTOR = "podgc"

@@ -40,8 +40,8 @@ READING = [
 
 @pytest.fixture(autouse=True)
 def many_snapshots(monkeypatch):
-    monkeypatch.setattr("ganger.worker.cluster.SNAPSHOT_EVERY", 2)
-    monkeypatch.setattr("ganger.worker.cluster.WAYPOINT_EVERY", 2)
+    monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 2)
+    monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 2)
 
 
 def fill(ganger, location):

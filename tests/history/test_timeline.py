@@ -157,7 +157,7 @@ def test_a_log_that_is_opened_for_the_first_time(
 ) -> None:
     """As after an import: all is folded anyway, so the totals are counted, too."""
     monkeypatch.setattr("ganger.worker.past_totals.LEAST_EVENTS", 20)
-    monkeypatch.setattr("ganger.worker.cluster.WAYPOINT_EVERY", 100)
+    monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 100)
     live = Live(sqlite_store)
     busy(live, 1)
     with sqlite_store.writing() as connection:

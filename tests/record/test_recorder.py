@@ -306,7 +306,7 @@ def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tup
 
 
 def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.worker.cluster.SNAPSHOT_EVERY", 1)
+    monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 1)
     monkeypatch.setattr("ganger.record.reflector.PAGE", 1)
     monkeypatch.setattr("ganger.record.sorter.MOST_BYTES", 1)
     saved: set[int] = set()

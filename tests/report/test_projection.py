@@ -27,7 +27,8 @@ from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.report_cache import ReportCache
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.cluster import Cluster, first_state
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import first_state
 from support.commands.forking import python
 from support.paths import REPO, TESTS
 from support.suite.rounds import rounds

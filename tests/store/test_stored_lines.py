@@ -10,13 +10,12 @@ from msgspec.structs import replace
 from sqlalchemy import select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Draft, encode_line
+from ganger.domain.log.envelope import OBSERVER, Draft, encode_line
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.store.retention.stored_lines import DICTIONARY, plain_line
 from ganger.store.tables import events
 from ganger.store.verify import verify
-from ganger.worker.cluster import OBSERVER
 from support.stores.drafts import any_draft, drafts
 from support.stores.migrating import down_and_up
 

@@ -28,7 +28,7 @@ from ganger.store.engine import Store, open_store
 from ganger.store.errors import IdempotencyMismatch
 from ganger.store.snapshots import Snapshots
 from ganger.whatif.whatif import whatif
-from ganger.worker import cluster as cluster_module
+from ganger.worker import folded_log
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster, random_uid
@@ -340,14 +340,14 @@ def test_a_cluster_opens_with_a_snapshot_and_what_came_after(
 ) -> None:
     save_snapshot(filled, shared_store, 3)
     read: list[ev.Event] = []
-    whole = cluster_module.fold
+    whole = folded_log.fold
 
     def fold(state: State, events: Any) -> State:
         found = list(events)
         read.extend(found)
         return whole(state, found)
 
-    monkeypatch.setattr(cluster_module, "fold", fold)
+    monkeypatch.setattr(folded_log, "fold", fold)
     again = Cluster.open(shared_store, filled.log.stream, clock=clock)
     assert [event.position for event in read] == [4, 5]
     assert encode_state(again.state) == encode_state(filled.state)
@@ -375,7 +375,7 @@ def test_a_snapshot_that_is_no_good_is_passed_over_and_said_so(
 def test_snapshots_are_taken_as_the_log_grows(
     shared_store: Store, stream: str, clock: VirtualClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cluster_module, "SNAPSHOT_EVERY", 4)
+    monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 4)
     cluster = Cluster.open(shared_store, stream, clock=clock)
     for number in range(3):
         cluster.apply([pod(f"p{number}-{index}") for index in range(3)])
@@ -400,7 +400,7 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
     apart: int,
 ) -> None:
     for name, value in (("SNAPSHOT_EVERY", 2), ("SMALL", small), ("MOST_SMALL_ONES", 5)):
-        monkeypatch.setattr(cluster_module, name, value)
+        monkeypatch.setattr(folded_log, name, value)
     cluster = Cluster.open(shared_store, stream, clock=clock)
     cluster.apply([pod(f"old-{index}", schedulerName="other") for index in range(10)])
     before = Snapshots(shared_store, stream, format=FORMAT).positions()
@@ -415,10 +415,10 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
 def test_a_backlog_moves_snapshots_apart(
     sqlite_store: Store, clock: VirtualClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cluster_module, "SMALL", 10)
+    monkeypatch.setattr(folded_log, "SMALL", 10)
     cluster = Cluster.open(sqlite_store, "backlog", clock=clock)
     cluster.apply([pod(f"waiting-{index}") for index in range(4)])
-    assert cluster_module.snapshot_every(cluster.state) == 2 * cluster_module.SNAPSHOT_EVERY
+    assert folded_log.snapshot_every(cluster.state) == 2 * folded_log.SNAPSHOT_EVERY
 
 
 def test_a_log_with_a_wrong_byte_is_not_opened_where_it_is_verified(
@@ -445,7 +445,7 @@ def test_a_fold_that_fails_half_way_leaves_no_half_state(
         raise MemoryError
 
     with monkeypatch.context() as patch:
-        patch.setattr(cluster_module, "fold", fold_one)
+        patch.setattr(folded_log, "fold", fold_one)
         with pytest.raises(MemoryError):
             cluster.refresh()
     assert [type(event.payload).__name__ for event in cluster.refresh()] == ["NodeAdded", "NodeAdded"]
@@ -462,7 +462,7 @@ def test_who_looks_at_the_past_leaves_a_snapshot(
 ) -> None:
     for index in range(50):
         cluster.apply([pod(f"p{index}")])
-    monkeypatch.setattr(cluster_module, "WAYPOINT_EVERY", 10)
+    monkeypatch.setattr(folded_log, "WAYPOINT_EVERY", 10)
     kept = Snapshots(shared_store, stream, format=FORMAT)
 
     there = encode_state(cluster.state_at(37))
@@ -481,7 +481,7 @@ def test_the_past_can_be_looked_at_where_nothing_can_be_written(
     cluster = Cluster.open(store, "default", clock=clock)
     for index in range(30):
         cluster.apply([pod(f"p{index}")])
-    monkeypatch.setattr(cluster_module, "WAYPOINT_EVERY", 10)
+    monkeypatch.setattr(folded_log, "WAYPOINT_EVERY", 10)
     with closing(sqlite3.connect(sqlite_path)) as other:
         other.execute("BEGIN IMMEDIATE")
         reader = open_store(f"sqlite:///{sqlite_path}?timeout=0", create=False)

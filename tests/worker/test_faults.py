@@ -17,7 +17,7 @@ from ganger.domain.state.snapshots.codec import encode_state
 from ganger.store.engine import Store
 from ganger.store.errors import StoreFull, StoreUnavailable
 from ganger.store.snapshots import Snapshots
-from ganger.worker import cluster as cluster_module
+from ganger.worker import folded_log
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -118,7 +118,7 @@ def test_a_snapshot_that_cannot_be_kept_fails_no_request(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The request is durable by then."""
-    monkeypatch.setattr(cluster_module, "SNAPSHOT_EVERY", 1)
+    monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 1)
     cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(START))
 
     def full(*_: object) -> None:

@@ -14,7 +14,8 @@ from typing import BinaryIO
 
 from ganger.advising.logged_advice import advice_in
 from ganger.domain.errors import GangerError
-from ganger.domain.log.envelope import Envelope, decode_line, encode_line
+from ganger.domain.log.envelope import IMPORT, USER, Envelope, decode_line, encode_line
+from ganger.domain.log.envelope import SCHEDULER as SCHEDULER_ACTOR
 from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
 from ganger.domain.log.hash_chain import chain
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
@@ -35,8 +36,6 @@ from ganger.store.files.archive import event_row, header_line, start_rows
 from ganger.store.fork_origins import read_origin
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.verify import check_beginning
-from ganger.worker.cluster import IMPORT, USER
-from ganger.worker.cluster import SCHEDULER as SCHEDULER_ACTOR
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
 from ganger.worker.kubelet import ACTOR as KUBELET
 from ganger.worker.podgc import ACTOR as PODGC

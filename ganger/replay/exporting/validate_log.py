@@ -53,8 +53,7 @@ from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
 from ganger.why.explaining.explain import explain
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.worker.cluster import manifest_in
-from ganger.worker.object_views import Record, as_shown, record_of, records_of
+from ganger.worker.object_views import Record, as_shown, manifest_in, record_of, records_of
 
 Progress = Callable[[int], None]
 """Called with the position that was reached, from time to time."""

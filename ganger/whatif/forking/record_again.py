@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import OBSERVER, canonical
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
@@ -24,7 +24,7 @@ from ganger.store.log import EventLog
 from ganger.whatif.forking.pod_lives import PodLife, life_of
 from ganger.whatif.forking.requests_again import RequestsAgain, update_pod
 from ganger.worker.batch import Batch
-from ganger.worker.cluster import OBSERVER, Cluster
+from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.controller import existing
 from ganger.worker.kubelet import status_of
 from ganger.worker.loop import earliest

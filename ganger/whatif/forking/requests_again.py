@@ -13,7 +13,7 @@ from msgspec import UNSET
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM, kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical, decode_line
+from ganger.domain.log.envelope import SCHEDULER, canonical, decode_line
 from ganger.domain.log.events import Payload
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
@@ -22,7 +22,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
-from ganger.worker.cluster import SCHEDULER, Cluster
+from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager
 from ganger.worker.controllers.controller import existing
 from ganger.worker.controllers.volume_claims import protected

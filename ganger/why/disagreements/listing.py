@@ -24,7 +24,8 @@ from ganger.why.disagreements.plain_manifests import Manifest
 from ganger.why.disagreements.smallest_example import smallest_example
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler
 from ganger.why.trial.trial import Trial
-from ganger.worker.cluster import Cluster, first_state
+from ganger.worker.cluster import Cluster
+from ganger.worker.folded_log import first_state
 from ganger.worker.object_views import record_of
 
 

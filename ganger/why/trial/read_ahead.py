@@ -7,7 +7,8 @@ from typing import Any, Final
 
 from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
-from ganger.worker.cluster import Cluster, manifest_in
+from ganger.worker.cluster import Cluster
+from ganger.worker.object_views import manifest_in
 
 _AT_A_TIME: Final = 200
 

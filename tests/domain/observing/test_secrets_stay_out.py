@@ -19,7 +19,7 @@ from ganger.domain.workloads.kept.kept_objects import whole
 from ganger.store import tables
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
-from ganger.worker import cluster as clusters
+from ganger.worker import folded_log
 from support.objects.claim_kinds import example
 from support.running.observed import FOREIGN, RECORDINGS, added, read_changes
 from support.running.record_writing import cluster_of, listed_pod, observations_of, seen, told, writer_of
@@ -113,7 +113,7 @@ def _secrets_in_record(path: Path, keep: Keep) -> set[str]:
 
 @pytest.fixture(autouse=True)
 def _early_snapshots(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(clusters, "SNAPSHOT_EVERY", 2)
+    monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 2)
 
 
 def test_by_default_the_store_has_no_secret(sqlite_path: Path) -> None:

@@ -8,7 +8,7 @@ from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.columns import Distinct, PodColumns
 from ganger.replay import decide_again
-from ganger.worker import cluster
+from ganger.worker import atomic_commit
 
 
 def _one_less(minimum, scheduled, remaining):
@@ -50,7 +50,7 @@ def youngest_first(patch):
 
 
 def _commit_check(patch, check):
-    for module in (cluster, decide_again):
+    for module in (atomic_commit, decide_again):
         patch.setattr(module, "still_holds", check)
 
 

@@ -1,0 +1,226 @@
+"""The atomic commit: a decision, a request or an observation is appended as one batch, or not at all.
+
+`commit` appends one decision, unless an event since its snapshot makes it invalid. Requests, observations and
+runs of decisions are folded into the State before their transaction commits, so the log never has an event
+that cannot be folded. If the commit fails, the State is dropped. Listeners are called only after the commit.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
+from ganger.domain.log.envelope import OBSERVER, SCHEDULER, Draft
+from ganger.domain.log.events import Event, Payload
+from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.scheduling.commit_check import still_holds
+from ganger.store.append import EventBatch as AppendedBatch
+from ganger.store.log import Alongside, AppendOutcome, EventLog
+from ganger.worker.clocks import SystemClock
+from ganger.worker.folded_log import FoldedLog
+
+if TYPE_CHECKING:  # slow to import, and not needed for reading a file
+    from ganger.domain.scheduling.decision import Decision
+
+
+Result = TypeVar("Result")
+
+
+class AdmittedRequest(NamedTuple):
+    """The events of one admitted request. `request` is its index in the list of requests."""
+
+    request: int
+    payloads: Sequence[Payload]
+    batch: AppendedBatch
+
+
+class CannotFold(Exception):
+    """The events of a request cannot be folded."""
+
+    def __init__(self, request: int, index: int, error: Exception) -> None:
+        super().__init__(request)
+        self.request = request
+        self.error = Unfoldable(f"nothing was changed: ganger cannot apply the change: {error!r}", index)
+        self.error.__cause__ = error
+
+
+class CommittingLog(FoldedLog):
+    """A FoldedLog to which this process appends."""
+
+    def commit(self, decision: "Decision", *, epoch: int | None = None) -> list[Event]:
+        """Append a decision as one batch, if it is still valid after the events since its snapshot.
+
+        Raises CommitConflict, and appends nothing, if it is not, and StaleEpoch if another worker has taken
+        over.
+        """
+        with self.lock:
+            at = self.clock.now()
+            appended = self._log_for_append().append(
+                _drafts(decision),
+                at=at,
+                epoch=epoch,
+                snapshot_position=decision.snapshot,
+                guard=lambda tail: all(
+                    still_holds(decision, CURRENT.event(stored.type, stored.line), self.state)
+                    for stored in tail
+                ),
+            )
+            return self._fold_own(decision.payloads, appended.first, at)
+
+    def commit_run(self, decisions: "Iterable[Decision]", *, epoch: int | None = None) -> list[Event]:
+        """Append decisions in one transaction, each as a batch of its own.
+
+        Each decision is folded before the next is requested, so the next is based on the new State. Raises
+        PositionConflict, and appends nothing, if the log has moved on since the first decision, and
+        StaleEpoch if another worker has taken over.
+        """
+        with self.lock:
+            start_position = self.state.position
+            try:
+                batches, events = self._assume(decisions, epoch)
+                for outcome in self._log_for_append().append_all(batches, expected=start_position):
+                    if isinstance(outcome, GangerError):
+                        raise outcome
+            except BaseException:
+                self._drop_state(start_position)
+                raise
+            self._publish(events)
+            return events
+
+    def append(
+        self,
+        payloads: Sequence[Payload],
+        *,
+        actor: str,
+        cause: int | None = None,
+        epoch: int | None = None,
+        idempotency_key: str | None = None,
+    ) -> list[Event]:
+        """Append `payloads` as one batch right after the current State, and fold them.
+
+        Raises PositionConflict if the log has moved on since the last refresh.
+        """
+        with self.lock:
+            at = self.clock.now()
+            appended = self._log_for_append().append(
+                [draft(payload, actor=actor, cause=cause) for payload in payloads],
+                at=at,
+                expected=self.state.position,
+                epoch=epoch,
+                idempotency_key=idempotency_key,
+            )
+            if appended.replayed:
+                return []
+            return self._fold_own(payloads, appended.first, at)
+
+    def append_observed(
+        self, payloads: Sequence[Payload], alongside: Alongside | None = None, *, listing: bool = False
+    ) -> list[Event]:
+        """Append what was observed in a real cluster as one batch, which may be empty.
+
+        `listing` means that more of the same list follows, so no snapshot is saved until a batch without it.
+        Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
+        """
+        drafts = [draft(payload, actor=OBSERVER) for payload in payloads]
+
+        def admit() -> tuple[list[Exception | None], list[AdmittedRequest]]:
+            return [None], [AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))]
+
+        with self.lock:
+            while True:
+                try:
+                    events = self._append_folded(*admit(), admit, alongside)
+                except PositionConflict:
+                    continue
+                except CannotFold as fault:
+                    raise fault.error from fault.__cause__
+                self._publish(events, listing=listing)
+                return events[len(events) - len(payloads) :]
+
+    def _assume(
+        self, decisions: "Iterable[Decision]", epoch: int | None
+    ) -> tuple[list[AppendedBatch], list[Event]]:
+        """Fold `decisions` before they are durable, without calling listeners. Returns batches and events."""
+        batches: list[AppendedBatch] = []
+        events: list[Event] = []
+        for decision in decisions:
+            at = self.clock.now()
+            batches.append(AppendedBatch(drafts=_drafts(decision), at=at, epoch=epoch))
+            new = _events(decision.payloads, self.state.position + 1, at)
+            self._fold(new)
+            events += new
+        return batches, events
+
+    def _append_folded(
+        self,
+        results: list[Result | Exception],
+        admitted: "list[AdmittedRequest]",
+        admit_again: "Callable[[], tuple[list[Result | Exception], list[AdmittedRequest]]]",
+        alongside: Alongside | None = None,
+    ) -> list[Event]:
+        """Fold and append the `admitted` batches in one transaction. Returns all events new to the State.
+
+        They are folded before the commit, so the log never has an event that cannot be folded. If the log has
+        grown, other processes wait while the requests are admitted again. Otherwise a slow process could be
+        overtaken for ever. `results` and `admitted` are updated in place. Raises CannotFold, and
+        PositionConflict if the connection was lost and the log has grown.
+        """
+        start_position = self.state.position
+        events: list[Event] = []
+        folding = False
+
+        def catch_up() -> list[AppendedBatch]:
+            events.extend(self._read(start_position))
+            self._fold(events)
+            results[:], admitted[:] = admit_again()
+            return [each.batch for each in admitted]
+
+        def fold_all(outcomes: Sequence[AppendOutcome]) -> None:
+            nonlocal folding
+            if folding:
+                return  # called again after a lost connection: they are folded already
+            folding = True
+            for each, outcome in zip(admitted, outcomes, strict=True):
+                if isinstance(outcome, GangerError):
+                    results[each.request] = outcome
+                elif not outcome.replayed:
+                    new = _events(each.payloads, outcome.first, each.batch.at)
+                    try:
+                        self._fold(new)
+                    except Exception as error:
+                        raise CannotFold(
+                            each.request, self.state.position + 1 - outcome.first, error
+                        ) from error
+                    events.extend(new)
+
+        try:
+            batches = [each.batch for each in admitted]
+            self._log_for_append().append_all(
+                batches, expected=start_position, check=fold_all, catch_up=catch_up, alongside=alongside
+            )
+        except BaseException:
+            if folding or events:  # the State may have been changed
+                self._drop_state(start_position)
+            raise
+        return events
+
+    def _fold_own(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
+        """Fold events that this process has just appended, without reading them from the log."""
+        if first != self.state.position + 1:  # another process has appended events before these
+            return self.refresh()
+        events = _events(payloads, first, at)
+        self._fold_and_publish(events)
+        return events
+
+    def _log_for_append(self) -> EventLog:
+        """The log, for appending. Raises ClockWrong if this machine's clock is wrong."""
+        if isinstance(self.clock, SystemClock):
+            self.log.store.clock_skew.check(self.clock.wall, self.clock.steady)
+        return self.log
+
+
+def _drafts(decision: "Decision") -> list[Draft]:
+    return [draft(payload, actor=SCHEDULER, cause=decision.cause) for payload in decision.payloads]
+
+
+def _events(payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
+    return [Event(position, at, payload) for position, payload in enumerate(payloads, first)]

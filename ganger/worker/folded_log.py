@@ -1,0 +1,302 @@
+"""The log of one cluster, and the State that is folded from it: at its head, or at a past position.
+
+The State is changed in place. If a fold or a commit fails, the State can be ahead of the log. It is then
+dropped, and computed again from a snapshot and the log when it is next read. Snapshots are saved here, too.
+"""
+
+from collections.abc import Callable, Collection, Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from ganger.domain.errors import CorruptLog, Expired
+from ganger.domain.log.events import Event
+from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.state.reducer import fold
+from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
+from ganger.domain.state.state import State
+from ganger.store.chain import Head
+from ganger.store.errors import StoreError, StoreWentBack
+from ganger.store.fair_lock import FairLock
+from ganger.store.log import EventLog, before_beginning
+from ganger.worker.clocks import Clock
+from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, counting
+
+if TYPE_CHECKING:  # slow to import, and not needed for reading a file
+    from ganger.store.engine import Store
+    from ganger.store.samples import Samples
+    from ganger.store.snapshots import Snapshots
+
+
+SNAPSHOT_EVERY = 1_000
+"""Events between two snapshots of a small cluster. Folding them takes some hundredths of a second."""
+
+SMALL = 5_000
+"""Nodes and Pods of the largest small cluster. Larger clusters have more events between two snapshots, so
+that saving snapshots remains a small part of the work."""
+
+MOST_SMALL_ONES = 20
+"""The largest factor by which SNAPSHOT_EVERY grows with the cluster. Folding the events between two snapshots
+then takes a fraction of a second."""
+
+WAYPOINT_EVERY = 1_000
+"""Events between the snapshots that are saved when a past state is read, so that the next read is faster."""
+
+
+class FoldedLog:
+    """A log and its current State. Safe to use from several threads.
+
+    Other threads than the one that writes must hold `lock` to read `state`. Listeners are called with durable
+    events only.
+    """
+
+    def __init__(
+        self,
+        log: EventLog,
+        snapshots: "Snapshots | None",
+        *,
+        clock: Clock,
+        samples: "Samples | None" = None,
+    ) -> None:
+        self.log = log
+        self.clock = clock
+        self.lock = FairLock()
+        self.notes: list[str] = []
+        self.jumps = 0
+        """How often the State skipped events that are not in the log. Listeners did not get these events."""
+        self.is_recording = False
+        """Whether this process records into the log. Then `refresh` leaves `start_over` to the recorder."""
+        self.lost_head: Head | None = None
+        """The head before the store went back, until the log has a gap for it."""
+        self.past_totals = PastTotals(samples)
+        self._snapshots = snapshots
+        self._is_snapshot_due = False
+        self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
+        self._state: State | None = self._state_from(log.head().position)
+        self.clock.advance_to(self._state.at)
+        self._reload_position = 0
+        """While the State is dropped: the log position for which it will be computed again."""
+
+    def listen(self, listener: Callable[[State, Sequence[Event]], None]) -> None:
+        """Call `listener` with the State and the new events each time there are new events."""
+        self._listeners.append(listener)
+
+    def unlisten(self, listener: Callable[[State, Sequence[Event]], None]) -> None:
+        """Stop calling `listener`."""
+        with self.lock:
+            self._listeners.remove(listener)
+
+    @property
+    def state(self) -> State:
+        """The current State. During `commit_run`, it includes decisions that are not durable yet."""
+        if self._state is None:
+            with self.lock:
+                if self._state is None:
+                    self._state = self._state_from(self._reload_position)
+        return self._state
+
+    @property
+    def is_observed(self) -> bool:
+        """Whether the log follows a real cluster, under any scheduler. False for a fork of such a log."""
+        return self.state.observed is not None and not self.log.is_fork()
+
+    def whose_record(self) -> str:
+        """The beginning of an error about a cluster that `is_observed`."""
+        by = "`ganger schedule`" if self.state.schedules else "another scheduler"
+        return f"cluster {self.log.stream!r} is a record of a cluster that {by} runs"
+
+    @property
+    def position(self) -> int:
+        """The position of the State. Never waits, even while the State is computed again."""
+        state = self._state
+        return self._reload_position if state is None else state.position
+
+    def refresh(self) -> list[Event]:
+        """Fold new events of the log, and return them. If the store went back, `start_over`."""
+        with self.lock:
+            try:
+                events = list(self._read(self.state.position))
+            except Expired:  # the log was pruned, or a window was written into the empty stream
+                self._drop_state(self.position)
+                return self.refresh()
+            except StoreWentBack:
+                if self.is_recording:
+                    raise
+                self.start_over()
+                return []
+            self._fold_and_publish(events)
+            return events
+
+    def start_over(self) -> None:
+        """If the store went back, drop the State and fold the log that it has now. Raises StoreError.
+
+        `log` becomes a new object. The old object keeps failing, so that no reader mixes two histories.
+        """
+        with self.lock:
+            lost, store = self.log.seen, self.log.store
+            if lost.loss is None:
+                return
+            self._drop_state(self.position)
+            store.create_if_removed()
+            log, snapshots, samples = open_log(store, self.log.stream)
+            new = FoldedLog(log, snapshots, clock=self.clock, samples=samples)
+            self.log, self._snapshots, self.past_totals = new.log, new._snapshots, new.past_totals
+            self._state, self.lost_head = new.state, lost.head
+            self.jumps += 1
+
+    def read_beginning(self) -> None:
+        """`refresh` if the log was empty so far: its first event says whether the cluster is observed."""
+        if self.position == 0:
+            self.refresh()
+
+    def state_at(self, position: int) -> State:
+        """A new State for `position`. Raises Expired if the log does not contain it."""
+        head, begins = self.log.head().position, self.log.begins_after()
+        if position > head:
+            raise Expired(f"position {position} is in the future: the log ends at {head}")
+        if position < begins:
+            raise before_beginning(position, begins)
+        return self._state_as_of(position)
+
+    def moved_on(self, state: State, position: int) -> State:
+        """Fold the caller's past `state` up to `position`, or load a new State if that is faster."""
+        if position - state.position > 2 * snapshot_every(state):
+            return self.state_at(position)
+        return fold(state, self._read(state.position, position))
+
+    def event(self, position: int) -> Event:
+        """The event at `position`. Raises Expired if there is none."""
+        stored = self.log.get(position)
+        if stored is None:
+            raise Expired(f"there is no event at position {position}")
+        return CURRENT.event(stored.type, stored.line)
+
+    def events_at(self, positions: Collection[int]) -> dict[int, Event]:
+        """The events at those of `positions` that the log has."""
+        stored = self.log.read_positions(list(positions))
+        return {each.position: CURRENT.event(each.type, each.line) for each in stored}
+
+    def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
+        if after == 0 and (begins := self.log.begins_after()):
+            raise before_beginning(0, begins)
+        return (CURRENT.event(stored.type, stored.line) for stored in self.log.read(after, until))
+
+    def _fold_and_publish(self, events: Sequence[Event]) -> None:
+        start_position = self.state.position
+        try:
+            self._fold(events)
+        except BaseException:
+            self._drop_state(start_position)
+            raise
+        self._publish(events)
+
+    def _drop_state(self, position: int) -> None:
+        """Drop the State, which may be half changed. It is computed again for `position` when it is read."""
+        self._reload_position, self._state = position, None
+        self.past_totals.drop()
+
+    def _fold(self, events: Sequence[Event]) -> None:
+        state = self.state
+        self.clock.advance_to(fold(state, self.past_totals.follow(state, events)).at)
+
+    def _publish(self, events: Sequence[Event], *, listing: bool = False) -> None:
+        """Pass `events`, which are durable and folded, to the listeners. Save a snapshot if one is due."""
+        if events:
+            self.past_totals.save()
+            for listener in self._listeners:
+                listener(self.state, events)
+            before, every = events[0].position - 1, snapshot_every(self.state)
+            self._is_snapshot_due |= before // every != self.state.position // every
+        if self._is_snapshot_due and not listing:
+            self._is_snapshot_due = False
+            self._save_snapshot(self.state)
+
+    def _save_snapshot(self, state: State) -> None:
+        """Save a snapshot of `state`, unless the store cannot be written."""
+        if self._snapshots is None or self.log.store.read_only:
+            return
+        try:
+            stored = self.log.get(state.position)
+            self.log.head()  # raises if `stored` belongs to another history than `state`
+            if stored is not None:
+                self._snapshots.save(state.position, stored.hash, encode_state(state))
+        except StoreError as error:
+            self.notes.append(f"no snapshot was saved at position {state.position}: {error}")
+
+    def _state_from(self, position: int) -> State:
+        """The State at `position`, or at the beginning of the log if that is later."""
+        while True:
+            try:
+                return self._state_as_of(position)
+            except Expired:
+                position = max(position, self.log.begins_after())
+                self.jumps += 1
+
+    def _state_as_of(self, position: int) -> State:
+        """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
+        state = self._snapshot_at(position)
+        if state.position > position:
+            raise before_beginning(position, state.position)
+        waypoint = position - position % WAYPOINT_EVERY
+        if waypoint - state.position >= WAYPOINT_EVERY:
+            counted: list[TotalsBetween] = []
+            fold(state, counting(state, self._read(state.position, waypoint), counted))
+            self._save_snapshot(state)
+            self.past_totals.keep(counted)
+        return fold(state, self._read(state.position, position))
+
+    def _snapshot_at(self, position: int) -> State:
+        """The State of the newest usable snapshot up to `position`, or the State before the first event."""
+        if self._snapshots is None:
+            return first_state(self.log)
+        found = self._snapshots.load(position)
+        self.notes.extend(found.notes)
+        if found.snapshot is None:
+            return first_state(self.log)
+        try:
+            return decode_state(found.snapshot.body)
+        except CorruptLog as error:
+            self.notes.append(f"a snapshot was not used: {error}")
+            return first_state(self.log)
+
+
+def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, Samples]":
+    """Return the log of the cluster `name`, with the snapshots and the samples that are kept beside it."""
+    from ganger.store.samples import Samples
+    from ganger.store.snapshots import Snapshots
+
+    log = EventLog(store, name, is_followed=True)
+    return log, Snapshots(store, name, format=FORMAT), Samples(store, name, format=TOTALS_FORMAT)
+
+
+def first_state(log: EventLog) -> State:
+    """The State before the first event of `log`: empty, unless the log is a window of a longer one.
+
+    Raises CorruptLog if it has a format that this program does not know.
+    """
+    start = log.start()
+    return State() if start is None else decode_state(start.state.state)
+
+
+def snapshot_every(state: State) -> int:
+    """The number of events between two snapshots of a cluster of this size.
+
+    What waits in the queue counts twice more, since it takes that much longer to encode.
+    """
+    size = len(state.pods) + len(state.node_records) + 2 * len(state.queue.entities)
+    return SNAPSHOT_EVERY * min(1 + size // SMALL, MOST_SMALL_ONES)
+
+
+def save_missing_snapshots(log: EventLog) -> None:
+    """Save the snapshots after the newest usable one. Raises CorruptLog, Expired and StoreError.
+
+    A log has none if it was imported, restored, or written by another version. Commands that only read save
+    none, so each of them would fold the whole log.
+    """
+    from ganger.store.snapshots import Snapshots
+
+    snapshots = Snapshots(log.store, log.stream, format=FORMAT)
+    newest, head = snapshots.load().snapshot, log.head().position
+    state = first_state(log) if newest is None else decode_state(newest.body)
+    while (due := state.position + snapshot_every(state)) <= head:
+        state = fold(state, (CURRENT.event(each.type, each.line) for each in log.read(state.position, due)))
+        if (last := log.get(due)) is not None:
+            snapshots.save(due, last.hash, encode_state(state))
