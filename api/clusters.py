@@ -29,7 +29,7 @@ from ganger.whatif.tried_help import HelpTrials
 from ganger.why.kept_help import KeptHelp
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
-from ganger.worker.loop import LIVE, Worker
+from ganger.worker.cycle_worker import LIVE, Worker
 from ganger.worker.pool import Pool
 from ganger.worker.requests import Requests
 

@@ -12,7 +12,7 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 NODES = 5_000
 PODS = 1_000

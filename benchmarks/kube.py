@@ -23,7 +23,7 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 NODES: Final = 5_000
 ZONES: Final = 10

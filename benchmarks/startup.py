@@ -15,7 +15,7 @@ from ganger.store.engine import open_store
 from ganger.testing.manifests import group, node, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 RUNS = 10
 REFERENCE = "import numpy, sqlalchemy"

@@ -20,7 +20,7 @@ from ganger.testing.manifests import Manifest, composite, group, pod, within
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 RACK: Final = "topology.kubernetes.io/rack"
 RACKS: Final = 200

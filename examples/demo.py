@@ -20,7 +20,7 @@ from ganger.domain.admission.documents import read_documents
 from ganger.simulate.simulate import SimulationSummary, simulate
 from ganger.simulate.traces import read_trace
 from ganger.worker.clocks import SystemClock, VirtualClock
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 TRACE = Path(__file__).parent / "traces" / "acme-kalos-2023"
 STORE = "demo.db"

@@ -21,7 +21,7 @@ from ganger.testing import manifests
 from ganger.testing.manifests import Manifest, priority_class
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 FOLDER = Path(__file__).resolve().parent
 MIDNIGHT = 1_772_409_600 * SECOND

@@ -34,7 +34,7 @@ from ganger.domain.state.refused import Demand
 from ganger.domain.state.requeueing import repeat_refusal
 from ganger.domain.state.state import State
 from ganger.plan.unlogged import UnloggedCluster
-from ganger.worker.loop import UNHURRIED, Limits, Worker, earliest
+from ganger.worker.cycle_worker import UNHURRIED, Limits, Worker, earliest
 
 # Equal refused entities that move through the queue as one, in a run under the policy `kube-scheduler`.
 #

@@ -29,7 +29,7 @@ from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, grou
 from ganger.plan.withdrawals import Withdrawals, Withdrawn
 from ganger.simulate.job_controller import JobController, SimulatedJob
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.loop import earliest
+from ganger.worker.cycle_worker import earliest
 
 
 class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -50,7 +50,7 @@ from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.identity import uid_of_cluster
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import LIVE, Decider
+from ganger.worker.cycle_worker import LIVE, Decider
 from ganger.worker.peers import own_name
 
 # A replica puts its own configuration into the log once, and never over a change made since it started.

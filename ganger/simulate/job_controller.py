@@ -15,7 +15,7 @@ from ganger.domain.jobs.life import Life, stage_of
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 
 @dataclass(eq=False, slots=True)

@@ -34,8 +34,8 @@ from ganger.why.question import why
 from ganger.worker import podgc
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
+from ganger.worker.cycle_worker import Worker
 from ganger.worker.error_status import status_code
-from ganger.worker.loop import Worker
 
 CONTROLLERS = (podgc.ACTOR,)
 """The controllers that a scenario can run, with the short names of kube-controller-manager."""

@@ -17,7 +17,7 @@ from ganger.simulate.traces import Trace
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 ACTOR = "trace"
 

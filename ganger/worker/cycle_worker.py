@@ -1,4 +1,4 @@
-"""The worker: does one step after the other for a cluster.
+"""The cycle worker: does one step after the other for a cluster.
 
 Each step reads new events of the log, lets the simulated nodes or controllers act, or decides for the first
 entities in the queue. A decision is one batch. If many entities wait, a run of decisions shares one

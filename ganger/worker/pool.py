@@ -22,7 +22,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, NotAStore, StaleEpoch, StoreDamaged, StoreError
 from ganger.store.leases import UNSETTLED, Lease, LeaseStanding, acquire, beat, release, unsettled
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from ganger.worker.peers import Peers, own_name
 from ganger.worker.work_queue import WorkQueue
 

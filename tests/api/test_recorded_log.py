@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.log.events import NotWatched
 from ganger.store.log import EventLog
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import node, pod
 from support.running.advising import Advising
 from support.running.api_world import BOOK, PODS, Api

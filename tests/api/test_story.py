@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.running.api_world import BOOK, GROUPS, Api
 from support.running.tokens import bearer, require_tokens

@@ -13,7 +13,7 @@ from ganger.sources.reading.following import follow
 from ganger.whatif import tried_help
 from ganger.why.kept_help import MOST_KEPT, KeptAnswers
 from ganger.why.remedies import job_search
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.running.api_world import BOOK, GROUPS, NODES, PODS, Api

@@ -17,7 +17,7 @@ from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.commands.forking import Forked
 from support.objects.books import missed_retries
 from support.objects.build import START, Manifest, group, node, pod

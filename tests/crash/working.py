@@ -12,7 +12,7 @@ from crash.crashing import kill_at
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import START
 
 

@@ -17,7 +17,7 @@ from ganger.plan.unlogged import UnloggedCluster
 from ganger.testing.actions import Apply, perform
 from ganger.testing.manifests import leaf, node, pod, priority_class, within
 from ganger.worker.clocks import START, VirtualClock
-from ganger.worker.loop import Limits, Worker
+from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.claiming import ZONE, random_changes
 from support.suite.rounds import rounds
 

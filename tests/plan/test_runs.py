@@ -22,7 +22,7 @@ from ganger.simulate.traces import read_trace
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from reference.gpu_policy import made_up_trace, waits_of
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.objects.job_objects import batch_job, owned

@@ -27,7 +27,7 @@ from ganger.store.files.archive import export_log
 from ganger.store.files.compression import open_archive
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.books import Lines, MemoryCluster, lines_of
 from support.objects.build import START, fact, group, node, pod
 from support.objects.claim_users import delayed_class, disk_user, gpu_user

@@ -11,7 +11,7 @@ from ganger.why.because import because
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from real_cluster.cluster import gang_labels, shared_cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.objects import devices, volumes

@@ -6,7 +6,7 @@ from ganger.record.handover import SchedulerRole, handed_over
 from ganger.record.writer import RecordWriter
 from ganger.schedule.reconcile import Reconciling
 from ganger.store.log import EventLog
-from ganger.worker.loop import Decider
+from ganger.worker.cycle_worker import Decider
 from support.objects.build import node, pod
 from support.running.record_writing import cluster_of, seen
 

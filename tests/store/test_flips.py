@@ -18,7 +18,7 @@ from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import START, group, node, pod
 from support.suite.rounds import rounds
 

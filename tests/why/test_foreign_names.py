@@ -18,7 +18,7 @@ from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why, why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects import devices, volumes
 from support.questions.asking import named_case
 from support.running.observed import added, observed, refused

@@ -10,7 +10,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import START, node, pod
 
 DAY = 86_400 * SECOND

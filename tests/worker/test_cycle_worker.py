@@ -24,10 +24,10 @@ from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict, LeaseHeld, StaleEpoch
 from ganger.store.leases import UNSETTLED, acquire, release
 from ganger.store.verify import verify
-from ganger.worker import loop
+from ganger.worker import cycle_worker
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.books import missed_retries
 from support.objects.build import START, Manifest, group, node, pod
 from support.objects.strategies import CLASSES, Action, actions, perform
@@ -214,7 +214,7 @@ def meanwhile(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[], object]
                     happens()
             return decision
 
-        monkeypatch.setattr(loop, "decide", decide_while_it_happens)
+        monkeypatch.setattr(cycle_worker, "decide", decide_while_it_happens)
         return made
 
     return install

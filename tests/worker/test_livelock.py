@@ -7,7 +7,7 @@ from ganger.domain.scheduling.cycle import decide_for
 from ganger.testing import memory_cluster, memory_log
 from ganger.testing.manifests import node, pod
 from ganger.testing.memory_cluster import MemoryCluster
-from ganger.worker import livelock, loop
+from ganger.worker import cycle_worker, livelock
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.livelock import Livelock
@@ -31,7 +31,7 @@ def always_later(_state, now):
 def worker_for(store, *manifests):
     cluster = Cluster.open(store, "default", clock=VirtualClock(START))
     cluster.apply(manifests)
-    return loop.Worker(cluster)
+    return cycle_worker.Worker(cluster)
 
 
 @pytest.mark.parametrize(
@@ -46,7 +46,7 @@ def test_a_livelock_in_memory_is_an_error(module, name, fault, monkeypatch):
 
 @pytest.mark.parametrize(("name", "fault"), [("decide", always_again), ("next_due", always_later)])
 def test_a_livelock_of_a_worker_is_an_error(name, fault, sqlite_store, monkeypatch):
-    monkeypatch.setattr(loop, name, fault)
+    monkeypatch.setattr(cycle_worker, name, fault)
     worker = worker_for(sqlite_store, *TOO_LARGE)
     with pytest.raises(Livelock, match="has not settled after 24 steps"):
         worker.settle(worker.cluster.clock)
@@ -54,7 +54,9 @@ def test_a_livelock_of_a_worker_is_an_error(name, fault, sqlite_store, monkeypat
 
 def test_timeouts_while_a_pod_runs_are_no_livelock(sqlite_store, monkeypatch):
     worker = worker_for(sqlite_store, node("n"), pod("p", annotations={"ganger.dev/run-seconds": "100"}))
-    monkeypatch.setattr(loop, "next_timeout", lambda state: always_later(state, worker.cluster.clock.now()))
+    monkeypatch.setattr(
+        cycle_worker, "next_timeout", lambda state: always_later(state, worker.cluster.clock.now())
+    )
     monkeypatch.setattr(worker, "_time_out", lambda _now: False)
     worker.settle(worker.cluster.clock)
     assert worker.cluster.state.pods["default/p"].phase == "Succeeded"

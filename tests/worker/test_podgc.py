@@ -11,7 +11,7 @@ from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.comparing.recorded_changes import Observation, facts_in, take
 from support.objects.build import Manifest, group, node, pod
 from support.running.live_cluster import Live

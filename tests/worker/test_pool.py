@@ -25,7 +25,7 @@ from ganger.store.log import EventLog
 from ganger.store.verify import verify
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from ganger.worker.peers import TTL_S, machine, own_name
 from ganger.worker.pool import BEAT_S, LINGER_S, LOOK_S, Pool
 from support.objects.build import START, Manifest, node, pod

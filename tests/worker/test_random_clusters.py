@@ -21,7 +21,7 @@ from ganger.simulate.scenarios import as_ganger, loose, read_scenario, run_scena
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.comparing.recorded import FOLDER, Said, condition, is_plain
 from support.suite.rounds import sample
 

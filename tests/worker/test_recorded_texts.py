@@ -18,7 +18,7 @@ from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.comparing.recorded import FOLDER, condition, is_plain
 from support.objects import build
 from support.objects.build import Manifest, group, node, pod

@@ -27,10 +27,11 @@ from ganger.store.errors import StaleEpoch, StoreUnavailable
 from ganger.store.leases import acquire
 from ganger.store.log import AppendOutcome
 from ganger.store.verify import verify
-from ganger.worker import loop
+from ganger.worker import cycle_worker
+from ganger.worker.atomic_commit import CommittingLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Limits, Worker
+from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.books import missed_retries
 from support.objects.build import START, Manifest, group, node, pod
 from support.objects.strategies import CLASSES, Action, actions, perform, priority_class
@@ -128,7 +129,7 @@ def test_a_lone_decision_is_no_run(
     context: Callable[..., SearchContext], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     at = context(node("n", cpu="8"), *gang("a"))
-    monkeypatch.delattr(Cluster, "commit_run")
+    monkeypatch.delattr(CommittingLog, "commit_run")
     Worker(at.cluster).settle(at.clock)
     assert at.together == [1, 1]
 
@@ -208,7 +209,7 @@ def in_the_run(monkeypatch: pytest.MonkeyPatch, number: int, happens: Callable[[
                 happens()
         return decision
 
-    monkeypatch.setattr(loop, "decide", decide_while_it_happens)
+    monkeypatch.setattr(cycle_worker, "decide", decide_while_it_happens)
     return made
 
 
@@ -246,7 +247,7 @@ def test_nothing_of_a_run_stands_if_the_first_does_not(
 def test_after_a_run_in_vain_decisions_go_one_by_one_for_a_while(
     context: Callable[..., SearchContext], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(loop, "PATIENCE", 2)
+    monkeypatch.setattr(cycle_worker, "PATIENCE", 2)
     at = context(node("n", cpu="8"), *[pod(f"p-{n}", cpu="1") for n in range(6)])
     in_the_run(monkeypatch, 1, lambda: at.open().apply([node("m", cpu="1")]))
     worker = Worker(at.cluster)

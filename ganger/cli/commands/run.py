@@ -31,7 +31,7 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
     from ganger.cli.open_cluster import open_for_writing
     from ganger.domain.describing.queue_listing import list_queue
     from ganger.worker.clocks import SystemClock, VirtualClock
-    from ganger.worker.loop import LIVE, UNHURRIED, Worker
+    from ganger.worker.cycle_worker import LIVE, UNHURRIED, Worker
     from ganger.worker.pool import FINAL, Pool
 
     virtual = VirtualClock(SystemClock().now()) if virtual_time else None

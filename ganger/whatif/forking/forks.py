@@ -20,7 +20,7 @@ from ganger.whatif.forking.record_again import RecordAgain
 from ganger.whatif.forking.requests_again import RequestsAgain
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Limits, Worker, earliest
+from ganger.worker.cycle_worker import Limits, Worker, earliest
 
 _IN_MEMORY = 64 << 20
 """A fork's log up to this size in bytes is not written to a temporary file when it is saved."""

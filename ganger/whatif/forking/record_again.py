@@ -26,8 +26,8 @@ from ganger.whatif.forking.requests_again import RequestsAgain, update_pod
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.controller import existing
+from ganger.worker.cycle_worker import earliest
 from ganger.worker.kubelet import status_of
-from ganger.worker.loop import earliest
 
 # Creates and ends the Pods of a record in a fork, which has a scheduler of its own.
 #

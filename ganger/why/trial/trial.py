@@ -152,8 +152,8 @@ class Trial:
 
     def _run(self, goal: Goal, budget: SearchBudget) -> tuple[str, ...] | None:
         from ganger.worker.controllers.manager import ControllerManager
+        from ganger.worker.cycle_worker import earliest
         from ganger.worker.kubelet import Kubelet
-        from ganger.worker.loop import earliest
 
         state, end = self._own_state(), self.now + LONGEST
         self._append(newly_stuck(state, self.now))

@@ -15,7 +15,7 @@ from ganger.replay.exporting.retention import prune
 from ganger.report.projection import projection_of
 from ganger.report.report import report_of
 from ganger.store.errors import StoreUnavailable
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.stores.going_back import backed_up
 

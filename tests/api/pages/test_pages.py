@@ -28,7 +28,7 @@ from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class
 from ganger.why.counterfactuals import search_budget
 from ganger.why.remedies import job_search
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO

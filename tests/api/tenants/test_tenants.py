@@ -23,7 +23,7 @@ from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from ganger.testing.manifests import budget, priority_class
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects import volumes
 from support.objects.build import Manifest, group, node, pod
 from support.objects.claim_kinds import example

@@ -36,7 +36,7 @@ from ganger.testing.manifests import configuration
 from ganger.testing.strategies import ZONE
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from ganger.worker.pool import Pool
 from support.comparing.placing import place_plainly
 from support.objects.books import Lines, MemoryCluster, lines_of, missed_retries

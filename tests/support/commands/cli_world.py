@@ -14,7 +14,7 @@ from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import START, Manifest, group, node, pod
 from support.stores.empty_store import open_new_store
 

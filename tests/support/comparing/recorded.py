@@ -24,7 +24,7 @@ from ganger.simulate.scenarios import loose, translated
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from ganger.worker.object_views import as_shown
 from support.comparing.recorded_changes import Observation, RecordedChange, facts_in, take
 from support.paths import TESTS

@@ -14,7 +14,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.testing.manifests import budget, priority_class
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import Manifest, composite, group, node, pod
 from support.running.api_world import Api
 from support.running.observed import recorded

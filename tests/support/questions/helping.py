@@ -13,7 +13,7 @@ from ganger.why.trial.trial import LONGEST, Trial
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 
 
 def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: Remedy) -> bool:

@@ -13,7 +13,7 @@ from ganger.api.clusters import Clusters, Served
 from ganger.api.concurrency_limits import AllSlots
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import START
 
 CORE = "/api/v1"

@@ -14,7 +14,7 @@ from ganger.schedule.disruptions import is_victim
 from ganger.schedule.evictor import Evictor
 from ganger.schedule.reconcile import Reconciling
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import earliest
+from ganger.worker.cycle_worker import earliest
 from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of
 from support.running.record_writing import listed_pod
 

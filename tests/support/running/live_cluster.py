@@ -10,7 +10,7 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import START, Manifest
 
 

@@ -23,7 +23,7 @@ from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import story_of
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import composite, group, node, pod
 
 GANG = "PodGroup/default/g"

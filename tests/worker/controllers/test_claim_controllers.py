@@ -13,7 +13,7 @@ from ganger.whatif.whatif import whatif
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.manager import ControllerManager
-from ganger.worker.loop import Worker
+from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
 from support.objects.claim_users import FROM_TEMPLATE, GPU_NODE, TEMPLATE, gpu_user
 from support.objects.devices import claim, holding, request, resource
