@@ -110,11 +110,11 @@ class Case:
         """Return the Case of another job at the same moment."""
         return self.once_for_all(lambda _: replace(self, ref=ref), (Case.about, ref))
 
-    def once(self, compute: Callable[["Case"], T]) -> T:
-        """`compute(self)`, for what several checks need. It is computed at the first call."""
-        if compute not in self._computed:
-            self._computed[compute] = compute(self)
-        return cast(T, self._computed[compute])
+    def once(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
+        """`compute(self)`, for what several checks need. It is computed once, or once for each `key`."""
+        if (key := compute if key is None else key) not in self._computed:
+            self._computed[key] = compute(self)
+        return cast(T, self._computed[key])
 
     def once_for_all(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
         """`once` for a result that is the same for all jobs of `state`, or for all with the same `key`."""

@@ -151,9 +151,11 @@ def _in_kueue(queued: "QueuedWorkload") -> Line | None:
 
 def in_gang_queue(case: Case, *, without_pods: bool = False) -> Line | None:
     """Return the line in a Queue of Volcano or KAI; with `without_pods`, only the gangs without Pods."""
-    from ganger.why.checks.queue import kai, volcano
+    from ganger.why.checks.queue.kai import KaiQueueCheck
+    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    read = next((each.gang_of(case) for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
+    checks = (KaiQueueCheck(), VolcanoQueueCheck())
+    read = next((each.gang_of(case) for each in checks if each.applies(case)), None)
     if read is None:
         return None
     tree, gang = read

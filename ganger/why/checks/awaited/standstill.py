@@ -26,6 +26,7 @@ from ganger.why.case.kueue.stored import condition_of, has_finished, is_admitted
 from ganger.why.checks.outlook import outlook_of
 from ganger.why.checks.program_logs import KUEUE, checking_program
 from ganger.why.checks.registry import checks_of
+from ganger.why.checks.scheduling.autoscaler import scale_up_answers
 from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one
 from ganger.why.checks.started import enough_run, runs
 from ganger.worker.object_views import record_of
@@ -194,11 +195,14 @@ def _open_workload(case: Case) -> Ref | None:
 
 def _does_work(case: Case) -> bool:
     """Whether the job has started, or runs Pods that do not need the other Pods."""
-    from ganger.why.checks.scheduling.deadlock import CHECK as DEADLOCK
-
     return enough_run(case) or (
-        ends_one_by_one(case) and _has_running_pods(case) and not any(DEADLOCK.run(case))
+        ends_one_by_one(case) and _has_running_pods(case) and not _is_in_deadlock(case)
     )
+
+
+def _is_in_deadlock(case: Case) -> bool:
+    (check,) = (each for each in checks_of(Stage.SCHEDULING) if Code.SCHEDULING_DEADLOCK in each.codes)
+    return any(check.run(case))
 
 
 def _has_running_pods(case: Case) -> bool:
@@ -207,8 +211,6 @@ def _has_running_pods(case: Case) -> bool:
 
 def _lasting_cause(case: Case) -> Finding | None:
     """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
-    from ganger.why.checks.scheduling.autoscaler import scale_up_answers
-
     checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
     findings = headline_first(found for each in checks if each.applies(case) for found in each.run(case))
     if not findings or outlook_of(case, findings) is not Outlook.STUCK:

@@ -76,6 +76,3 @@ def _unbound_claims(case: Case, pod: Pod) -> list[VolumeClaimFacts]:
 def _maker(case: Case, claim: VolumeClaimFacts) -> str:
     found = case.state.volumes.class_of(claim)
     return "the provisioner" if found is None else f"{found.provisioner} (StorageClass {found.name})"
-
-
-CHECK = ClaimsNotReady()

@@ -63,6 +63,3 @@ class FailedBinding(Check):
 def _reading_log(case: Case, said: Quoted) -> Remedy:
     when = "" if case.once(stalled_us) else _AGAIN
     return replace(reading_program_log(case, scheduler_called(said.by), when), kind="fixBinding")
-
-
-CHECK = FailedBinding()

@@ -123,6 +123,3 @@ def _waiting_reason(case: Case, holder: Ref) -> str:
     status = trouble_of(case.state, pod) if pod else None
     waiting = (each for each in containers_in(status or {}) if each.waits)
     return next((f" ({each.waits}, image {each.image})" for each in waiting), "")
-
-
-CHECK = KaiBinder()

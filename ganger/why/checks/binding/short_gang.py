@@ -66,6 +66,3 @@ def _lacks_members(case: Case, short: Shortfall) -> Finding:
         remedies=advice("nextStep", step),
         results_from=(Stage.STARTUP,),
     )
-
-
-CHECK = ShortGang()

@@ -89,6 +89,3 @@ def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> 
         said=None if case.unit is None else case.unit.reported.said,
         remedies=tuple(remedies),
     )
-
-
-CHECK = CircleCheck()

@@ -37,6 +37,3 @@ class DeletedCheck(Check):
                 clauses=((case.ref, f" was deleted at {when}"),),
                 remedies=(Remedy(kind="resubmit", phrase=("submit it again",)),),
             )
-
-
-CHECK = DeletedCheck()

@@ -178,6 +178,3 @@ def _names_of_pods(part: JobPart) -> str:
 
 def _when(said: Quoted) -> str:
     return f" at {rfc3339(said.since)}" if said.since else ""
-
-
-CHECK = EndedCheck()

@@ -43,6 +43,3 @@ class ManagedElsewhereCheck(Check):
             ),
             not_judged=("managedBy",),
         )
-
-
-CHECK = ManagedElsewhereCheck()

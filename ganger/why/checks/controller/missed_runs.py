@@ -162,6 +162,3 @@ def _unknown(case: Case, top: JobPart, problem: str) -> Finding:
     return replace(
         found, code=Code.CONTROLLER_SCHEDULE_UNKNOWN, status=Effect.UNKNOWN, not_judged=("schedule",)
     )
-
-
-CHECK = MissedRunsCheck()

@@ -46,6 +46,3 @@ class NoJobYetCheck(Check):
                 Remedy(kind="runNow", phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
             ),
         )
-
-
-CHECK = NoJobYetCheck()

@@ -23,6 +23,3 @@ class NoOperatorCheck(PodsNotMadeCheck):
     def run(self, case: Case) -> Iterator[Finding]:
         """The operator is only known by its name, so a cause that is certain comes first."""
         return (replace(each, results_from=(Stage.QUEUE, Stage.CREATION)) for each in super().run(case))
-
-
-CHECK = NoOperatorCheck()

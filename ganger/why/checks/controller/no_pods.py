@@ -53,6 +53,3 @@ class NoPodsCheck(Check):
             remedies=(look_at(top, "read its status"),),
         )
         yield with_operator(case, found) if is_operator_down(case) else found
-
-
-CHECK = NoPodsCheck()

@@ -45,6 +45,3 @@ class NotUnderstoodCheck(Check):
                 said=None if case.job.pods else next(iter(case.said(top.uid)), None),
                 not_judged=() if case.job.pods else (top.ref.kind,),
             )
-
-
-CHECK = NotUnderstoodCheck()

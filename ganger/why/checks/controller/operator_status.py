@@ -96,6 +96,3 @@ def _note(summary: Phrase, *clauses: Phrase) -> Finding:
     return Finding(
         code="controller.note", status=Effect.CLEARED, topic=Topic.NOTE, summary=summary, clauses=clauses
     )
-
-
-CHECK = OperatorStatusCheck()

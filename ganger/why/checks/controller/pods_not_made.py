@@ -157,6 +157,3 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         clauses=tuple(clauses),
         remedies=remedies,
     )
-
-
-CHECK = PodsNotMadeCheck()

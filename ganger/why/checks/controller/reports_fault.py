@@ -46,6 +46,3 @@ def _fault(part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
         said=said,
         remedies=(look_at(part, "remove the cause that the message names"),),
     )
-
-
-CHECK = ReportsFaultCheck()

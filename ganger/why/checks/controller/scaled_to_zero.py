@@ -30,6 +30,3 @@ class ScaledToZeroCheck(Check):
                 setting("scale", (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1),
             ),
         )
-
-
-CHECK = ScaledToZeroCheck()

@@ -41,6 +41,3 @@ class SchedulingBlockedCheck(Check):
                 remedies=(look_at(part, helps),),
             )
             return
-
-
-CHECK = SchedulingBlockedCheck()

@@ -70,6 +70,3 @@ def _is_left_suspended(case: Case, part: JobPart) -> bool:
     top = case.job.parts[0]
     is_whole = part is not top and len(case.job.groups) == 1 and is_suspended_by_queue(case, top)
     return is_whole and is_admitted(case) and bool(stalled_us(case))
-
-
-CHECK = SuspendedCheck()

@@ -59,6 +59,3 @@ def _warns(said: Quoted, part: JobPart) -> Finding:
         said=said,
         results_from=tuple(stage for stage in Stage if stage is not Stage.CONTROLLER),
     )
-
-
-CHECK = WarnsCheck()

@@ -81,6 +81,3 @@ def _limit_as_requested(case: Case, resource: str) -> Remedy:
                 }
 
     return resubmit(case, f"with limits.{resource} equal to the request", change)
-
-
-CHECK = InvalidTemplate()

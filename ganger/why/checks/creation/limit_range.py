@@ -87,6 +87,3 @@ def _lift(ref: Ref, broken: BrokenBound) -> Remedy:
         after=value,
         commands=(kubectl_set(ref, ("spec", "limits", broken.item, broken.rule, broken.resource), value),),
     )
-
-
-CHECK = OutsideLimitRange()

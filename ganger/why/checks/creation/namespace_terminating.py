@@ -20,6 +20,3 @@ class NamespaceTerminating(TemplateCheck):
         if record.deletion is not None or metadata.get("deletionTimestamp"):
             clause = (Ref(NAMESPACE.name, "", record.key), " is being deleted, and takes no new objects")
             yield Objection((clause,), (resubmit(case, "in another namespace"),))
-
-
-CHECK = NamespaceTerminating()

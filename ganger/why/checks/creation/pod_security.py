@@ -80,6 +80,3 @@ def _relabel(case: Case, of_baseline: list[str]) -> Remedy:
         after=level,
         commands=(kubectl_on("label", ref, "--overwrite", f"{ENFORCE}={level}"),),
     )
-
-
-CHECK = PodSecurity()

@@ -45,6 +45,3 @@ def _missing(case: Case, name: str) -> Objection:
     create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit(case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None))
     return Objection(((ref, " does not exist"),), (create, drop), name)
-
-
-CHECK = PriorityClassMissing()

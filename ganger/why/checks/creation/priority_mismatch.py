@@ -49,6 +49,3 @@ class PriorityMismatch(TemplateCheck):
 
 def _without(case: Case, field: str) -> Remedy:
     return resubmit(case, f"without {field}", lambda spec: spec.pop(field, None))
-
-
-CHECK = PriorityMismatch()

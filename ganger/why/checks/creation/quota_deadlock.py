@@ -108,6 +108,3 @@ def _short(hard: Mapping[str, int], share: _Share, holders: Sequence[_Share]) ->
     total = sum((each.uses for each in holders if each is not share), share.uses + share.need)
     names = (name for name in hard if share.need[name] and total[name] > hard[name])
     return sorted(names, key=lambda name: scarce_first(resource_of(name)))
-
-
-CHECK = QuotaDeadlock()

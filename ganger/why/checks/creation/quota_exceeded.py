@@ -329,6 +329,3 @@ def _removal(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iterator[Remedy]:
             edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
             subjects=tuple(job.subject for job in jobs),
         )
-
-
-CHECK = QuotaExceeded()

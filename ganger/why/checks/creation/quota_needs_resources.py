@@ -57,6 +57,3 @@ def _objection(case: Case, name: str, what: str, who: str) -> Objection:
     if case.get(RESOURCE_QUOTA, name) is not None:
         remedies.append(deletion(quota))
     return Objection(clauses, tuple(remedies), name)
-
-
-CHECK = QuotaNeedsResources()

@@ -39,6 +39,3 @@ def _missing(case: Case, name: str) -> Objection:
     create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))
     return Objection(((ref, " does not exist"),), (create, drop), name)
-
-
-CHECK = RuntimeClassMissing()

@@ -43,6 +43,3 @@ def _missing(case: Case, name: str) -> Objection:
         commands=(kubectl("create", "serviceaccount", name, namespace=ref.namespace),),
     )
     return Objection(((ref, " does not exist"),), (remedy,), name)
-
-
-CHECK = ServiceAccountMissing()

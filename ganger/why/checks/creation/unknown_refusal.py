@@ -28,6 +28,3 @@ class UnknownRefusal(CreationCheck):
                 summary=("ganger cannot tell whether its Pods may be created",),
                 clauses=tuple((f"Pods of {role.name}: {why}",) for role, why in to_create(case).unreadable),
             )
-
-
-CHECK = UnknownRefusal()

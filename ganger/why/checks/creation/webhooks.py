@@ -80,6 +80,3 @@ def _objection(
         remedies.append(Remedy(kind="deletePolicy", phrase=phrase))
     clause = (f"the API server could not call the webhook {refusal.name}",)
     return Objection((clause, *where), tuple(remedies))
-
-
-CHECK = RefusedByWebhook()

@@ -9,9 +9,10 @@ from ganger.why.case.same_cause import causes_in
 def is_blocked_by_gang_queue(case: Case) -> bool:
     if not case.state.read_objects:
         return False
-    from ganger.why.checks.queue import kai, volcano
+    from ganger.why.checks.queue.kai import KaiQueueCheck
+    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    return volcano.CHECK.blocks(case) or kai.CHECK.blocks(case)
+    return VolcanoQueueCheck().blocks(case) or KaiQueueCheck().blocks(case)
 
 
 def passes_gang_queue(case: Case) -> bool:
@@ -19,21 +20,22 @@ def passes_gang_queue(case: Case) -> bool:
     before = case.original
     if before is None or not case.state.read_objects:
         return False
-    from ganger.why.checks.queue import kai, volcano
+    from ganger.why.checks.queue.kai import KaiQueueCheck
+    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    check = next((each for each in (kai.CHECK, volcano.CHECK) if each.applies(case)), None)
+    check = next((each for each in (KaiQueueCheck(), VolcanoQueueCheck()) if each.applies(case)), None)
     if check is None or check.gang_of(case) is None or check.run(case):
         return False
     if before.unit is None:  # it is new, so its scheduler has said nothing
         return True
     blames_quota = CauseKind.QUOTA in causes_in(before.unit.reported.messages)
-    return check.blocks(before) or (check is kai.CHECK and not blames_quota)
+    return check.blocks(before) or (isinstance(check, KaiQueueCheck) and not blames_quota)
 
 
 def borrowed_by_other_queues(case: Case) -> tuple[Phrase, ...]:
     """Clauses on the Queues of Volcano that have more than their share of what the job waits for."""
     if not case.state.read_objects:
         return ()
-    from ganger.why.checks.queue import volcano
+    from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    return tuple(volcano.CHECK.borrowed(case))
+    return tuple(VolcanoQueueCheck().borrowed(case))

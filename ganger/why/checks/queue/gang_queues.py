@@ -46,7 +46,7 @@ class GangQueueCheck(Check):
         return unit.reported.holder is not None or unit.entity is not None
 
     def run(self, case: Case) -> list[Finding]:
-        return case.once(self._findings)
+        return case.once(self._findings, key=type(self))
 
     def blocks(self, case: Case) -> bool:
         """Whether the objects show why its queue keeps the job waiting."""

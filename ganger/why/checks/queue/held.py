@@ -155,6 +155,3 @@ def _finding(
         clauses=((why,),),
         said=unit.reported.said,
     )
-
-
-CHECK = HeldByQueue()

@@ -58,6 +58,3 @@ class KaiQueueCheck(GangQueueCheck):
 
 def _label(pool: str) -> str:
     return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
-
-
-CHECK = KaiQueueCheck()

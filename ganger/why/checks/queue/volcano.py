@@ -169,6 +169,3 @@ def _guaranteed(tree: GangQueues, over: Overrun) -> Phrase:
         for name, each in sorted(tree.queues.items())
         if name != over.queue and (each.parent or ROOT) == parent and each.guarantee.get(over.resource)
     )
-
-
-CHECK = VolcanoQueueCheck()

@@ -100,6 +100,3 @@ def _has_come(case: Case, node: str) -> bool:
     if node not in case.state.node_records:
         return False
     return is_ready(case, node) and not karpenter.is_initializing(case.state.nodes.facts(node).labels)
-
-
-CHECK = Autoscaler()

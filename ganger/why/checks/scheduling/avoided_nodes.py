@@ -173,6 +173,3 @@ def _tried_last(case: Case) -> Iterator[Finding]:
         objects=(Ref("Node", "", last.node),),
         remedies=_look_at(case, last.node, last),
     )
-
-
-CHECK = AvoidedNodes()

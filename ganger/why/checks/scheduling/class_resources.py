@@ -54,6 +54,3 @@ def _has_device_plugin(state: State, resource: str) -> bool:
     if resource.startswith(CLASS_RESOURCE_PREFIX):
         return False
     return any(state.nodes.facts(name).allocatable.get(resource) for name in state.nodes.names())
-
-
-CHECK = ClassResources()

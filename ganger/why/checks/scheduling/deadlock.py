@@ -225,6 +225,3 @@ def _deletion(victims: Sequence[JobView]) -> Remedy:
     if any(job.ref.kind == "StatefulSet" for job in victims):  # it may also be a service with lone replicas
         then = ", if its Pods do no work without the missing ones"
     return structs.replace(remedy, phrase=(*remedy.phrase, then), stops_no_work=True)
-
-
-CHECK = Deadlock()

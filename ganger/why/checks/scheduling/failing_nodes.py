@@ -34,6 +34,3 @@ class FailingNodes(Check):
                     ),
                 )
                 return
-
-
-CHECK = FailingNodes()

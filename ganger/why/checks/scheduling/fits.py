@@ -164,6 +164,3 @@ def _cannot_tell(case: Case, unit: SchedulingUnit, doubt: Doubt, *, agrees: bool
         not_judged=doubt.names,
         repeats=("scheduling.gpuMemory", *([Code.SCHEDULING_NO_SCHEDULER] if is_untried else [])),
     )
-
-
-CHECK = FitsOrNotJudged()

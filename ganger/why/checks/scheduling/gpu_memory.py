@@ -86,6 +86,3 @@ def _mebibytes(label: str) -> int:
 
 def _number(text: str) -> int:
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else 0
-
-
-CHECK = GpuMemory()

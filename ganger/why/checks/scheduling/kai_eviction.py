@@ -61,6 +61,3 @@ def _for_whom(case: Case, eviction: dict[str, str]) -> Phrase:
     gang = Ref("PodGroup", eviction.get("namespace", ""), eviction["name"])
     group = case.state.groups.get(gang.key) or case.state.composites.get(gang.key)
     return (" for ", gang if group is None else case.job_of(group))
-
-
-CHECK = KaiEviction()

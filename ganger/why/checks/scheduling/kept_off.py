@@ -211,6 +211,3 @@ def jobs_of(case: Case, pods: Iterable[Pod]) -> list[Ref]:
     manifests = case.manifests_at(list(by_entity.values()))
     subjects = (owner_of(manifests[at]["metadata"]) or name for name, at in by_entity.items())
     return list(map(Ref.of, dict.fromkeys(subjects)))
-
-
-CHECK = KeptOff()

@@ -254,6 +254,3 @@ def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, in
         if position not in made:
             known[record.key] = record, capacity
     return found
-
-
-CHECK = MissingResource()

@@ -167,6 +167,3 @@ def _with_followers(unit: SchedulingUnit, found: Finding) -> Finding:
         clauses=(*found.clauses, (f"this counts {followers} to be created once the leader has a node",)),
         is_used_by_others=could_fit or (None if has_places else False),
     )
-
-
-CHECK = NoRoom()

@@ -142,6 +142,3 @@ def _finding(unit: SchedulingUnit, code: str, summary: Phrase, *clauses: Phrase)
         said=unit.reported.said,
         agrees=True if unit.reported.has_own_gates and unit.state.others_decide else agrees,
     )
-
-
-CHECK = NotTried()

@@ -189,6 +189,3 @@ def _finding(code: str, summary: str, *clauses: Phrase) -> Finding:
         is_used_by_others=True,
         topic=Topic.NOTE if code == Code.SCHEDULING_ROOM_KEPT else None,
     )
-
-
-CHECK = OwnRoom()

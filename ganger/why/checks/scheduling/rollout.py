@@ -120,12 +120,12 @@ def _what_old_pods_use(stalled: _Stalled) -> str:
             return ""
         after = one.after([DeleteObject("Pod", pod.key) for pod in stalled.old])
         return "resources" if after and after.unit and after.unit.standing is Standing.FITS else ""
-    from ganger.why.checks.creation import quota_exceeded
+    from ganger.why.checks.creation.quota_exceeded import QuotaExceeded
 
-    if not stalled.sets or not any(quota_exceeded.CHECK.run(case)):
+    if not stalled.sets or not any(QuotaExceeded().run(case)):
         return ""
     after = case.after(stalled.resized(new=stalled.limits.replicas))
-    return "quota" if after and not any(quota_exceeded.CHECK.run(after)) else ""
+    return "quota" if after and not any(QuotaExceeded().run(after)) else ""
 
 
 def _remedies(stalled: _Stalled, step: int) -> list[Remedy]:
@@ -174,6 +174,3 @@ def _changing(
         subjects=(ref.subject,),
         commands=(kubectl_patch(ref, {"spec": {"strategy": strategy}}, group="apps"),),
     )
-
-
-CHECK = Rollout()

@@ -211,6 +211,3 @@ def _room(status: Effect, summary: str, *clauses: Phrase) -> Finding:
     return Finding(
         code=Code.SCHEDULING_ROOM, status=status, summary=(summary,), clauses=clauses, is_used_by_others=True
     )
-
-
-CHECK = RoomAhead()

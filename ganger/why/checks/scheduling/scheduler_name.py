@@ -180,6 +180,3 @@ def _at_work(state: State) -> Mapping[str, int]:
 
 def _was_tried(pod: Pod) -> bool:
     return pod.node is not None or (pod.condition is not None and pod.condition.reason != GATED)
-
-
-CHECK = UnservedScheduler()

@@ -117,6 +117,3 @@ def _in_the_way(case: Case, stuck: list[Pod]) -> list[Pod]:
 def _tolerating_unreachable(pod: Pod) -> Pod:
     shape = replace(pod.spec.shape, tolerations=(*pod.spec.shape.tolerations, _BACK))
     return replace(pod, spec=replace(pod.spec, shape=shape))
-
-
-CHECK = StuckHolders()

@@ -43,6 +43,3 @@ class StuckMembers(Check):
             objects=tuple(Ref.of(pod.subject) for pod in stuck[:3]),
             remedies=steps_for_stuck(state, stuck),
         )
-
-
-CHECK = StuckMembers()

@@ -71,6 +71,3 @@ def _paused(unit: SchedulingUnit, until: str) -> Finding:
         remedies=advice("protectNodes", look),
         is_used_by_others=True,
     )
-
-
-CHECK = WithheldPreemption()

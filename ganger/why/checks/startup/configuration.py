@@ -36,6 +36,3 @@ class MissingConfiguration(StartupCheck):
             (Remedy(kind="create", phrase=(change, source, ", or correct the name in the template")),),
             said,
         )
-
-
-CHECK = MissingConfiguration()

@@ -62,6 +62,3 @@ def _is_crashing(case: Case, stuck: StuckPod, container: kubelet.ContainerReport
         container.before is not None and not container.waits and not container.failure
     )
     return is_suspect and not container.works(case.now)
-
-
-CHECK = CrashAtStart()

@@ -86,6 +86,3 @@ def _ended_leader(case: Case, facts: JobFacts) -> tuple[str, Pod] | None:
             if pods and all(pod.terminal for pod in pods):
                 return role.name, max(pods, key=lambda pod: (pod.created_us, pod.key))
     return None
-
-
-CHECK = EndedLeader()

@@ -60,6 +60,3 @@ class ImageNotPulled(StartupCheck):
             clauses=(*fault.clauses, ("the kubelet did not get ", *secrets, " of its imagePullSecrets")),
             remedies=(Remedy(kind="create", phrase=("create ", *secrets, ", or correct imagePullSecrets")),),
         )
-
-
-CHECK = ImageNotPulled()

@@ -26,6 +26,3 @@ class InitContainerRuns(StartupCheck):
             status=Effect.WAITS,
             since=container.began,
         )
-
-
-CHECK = InitContainerRuns()

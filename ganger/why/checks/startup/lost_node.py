@@ -41,6 +41,3 @@ class LostNode(StartupCheck):
             said,
             names_nodes=True,
         )
-
-
-CHECK = LostNode()

@@ -33,6 +33,3 @@ class VolumeNotMounted(StartupCheck):
             code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
         remedies = advice("fixVolume", remedy, kubectl_on("describe", stuck.ref))
         return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, said, names_nodes=True)
-
-
-CHECK = VolumeNotMounted()

@@ -75,6 +75,3 @@ class RejectedByKubelet(StartupCheck):
 def _is_in_template(case: Case, node: str) -> bool:
     roles = (role for part in case.job.parts if part.facts for role in part.facts.roles)
     return any(((role.template or {}).get("spec") or {}).get("nodeName") == node for role in roles)
-
-
-CHECK = RejectedByKubelet()

@@ -66,6 +66,3 @@ class RuntimeFails(StartupCheck):
             )
         remedies = advice("repairNode", remedy, kubectl_on("describe", stuck.ref))
         return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, said, names_nodes=True)
-
-
-CHECK = RuntimeFails()

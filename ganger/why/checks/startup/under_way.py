@@ -9,15 +9,13 @@ from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.pod_faults import PodFault, advice
 from ganger.why.checks.started import enough_are_bound
-from ganger.why.checks.startup import (
-    configuration,
-    crash,
-    image,
-    init_waits,
-    lost_node,
-    mount,
-    runtime,
-)
+from ganger.why.checks.startup.configuration import MissingConfiguration
+from ganger.why.checks.startup.crash import CrashAtStart
+from ganger.why.checks.startup.image import ImageNotPulled
+from ganger.why.checks.startup.init_waits import InitContainerRuns
+from ganger.why.checks.startup.lost_node import LostNode
+from ganger.why.checks.startup.mount import VolumeNotMounted
+from ganger.why.checks.startup.runtime import RuntimeFails
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 _AWAITED: Final = {
@@ -27,8 +25,14 @@ _AWAITED: Final = {
     "startup.inHook": "a postStart hook",
     "startup.creating": "containers to be created",
 }
-_OF_FAULTS: Final = tuple(
-    each.CHECK for each in (lost_node, image, configuration, mount, runtime, crash, init_waits)
+_OF_FAULTS: Final = (
+    LostNode(),
+    ImageNotPulled(),
+    MissingConfiguration(),
+    VolumeNotMounted(),
+    RuntimeFails(),
+    CrashAtStart(),
+    InitContainerRuns(),
 )
 
 
@@ -92,6 +96,3 @@ def _lacks_statuses(case: Case, stuck: StuckPod) -> bool:
     position = stuck.pod.manifest
     status = case.manifests_at([position])[position].get("status") or {}
     return "audit" in observed.source.split() or not status.get("phase")
-
-
-CHECK = UnderWay()

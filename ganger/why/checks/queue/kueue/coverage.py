@@ -52,6 +52,3 @@ def _defaults(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
         if added := sorted(given.intersection(names)):
             ref = Ref(LIMIT_RANGE.kind.name, case.ref.namespace, manifest["metadata"]["name"])
             yield ref, f" gives each container a default request for {', '.join(added)}"
-
-
-CHECK = QueueCoverageCheck()

@@ -49,6 +49,3 @@ class WorkloadElsewhereCheck(Check):
                 clauses=((f"its Pods are created in the cluster {cluster}, not in this one",),),
                 not_judged=("clusterName",),
             )
-
-
-CHECK = WorkloadElsewhereCheck()

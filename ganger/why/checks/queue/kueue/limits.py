@@ -287,6 +287,3 @@ def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> P
             return ("to preempt all that it may would not free enough",)
         case _:
             return ()
-
-
-CHECK = QueueLimitsCheck()

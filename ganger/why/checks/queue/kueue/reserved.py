@@ -60,6 +60,3 @@ def _passes(queued: QueuedWorkload) -> Finding:
     doubt = ("Kueue says otherwise: its message may be old, or its Configuration decides",)
     summary = ("ganger finds quota for it",)
     return replace(waits, status=Effect.UNKNOWN, summary=summary, clauses=(*clauses, doubt), agrees=False)
-
-
-CHECK = QueueReservedCheck()

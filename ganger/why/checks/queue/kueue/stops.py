@@ -213,6 +213,3 @@ def _cannot_tell(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         said=queued.said,
         not_judged=(stop.field or stop.kind,),
     )
-
-
-CHECK = QueueStopsCheck()

@@ -131,6 +131,3 @@ def _preferring(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
         before=REQUIRED_TOPOLOGY,
         after=PREFERRED_TOPOLOGY,
     )
-
-
-CHECK = QueueTopologyCheck()

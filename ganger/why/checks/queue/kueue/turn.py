@@ -59,6 +59,3 @@ class QueueTurnCheck(Check):
                 queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies, is_used_by_others=True
             )
             yield behind(case, found, queued.job_of(key))
-
-
-CHECK = QueueTurnCheck()
