@@ -27,10 +27,10 @@ from ganger.whatif.tried_help import TriedHelp
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.disagreements.listing import DisagreementList
-from ganger.why.explaining.node_map.parts import NodeMap
-from ganger.why.overview_items import UnstartedJobs
+from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryPage
+from ganger.why.waiting.overview_items import UnstartedJobs
 
 
 class RequestBody(BaseModel):

@@ -12,8 +12,8 @@ from ganger.domain.observing.observer import Observation, Observer
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.store.engine import open_store
-from ganger.why.overview import overview_at
 from ganger.why.waiting.by_cause import JobsByCause
+from ganger.why.waiting.overview import overview_at
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 

@@ -26,7 +26,7 @@ from ganger.domain.kube.wording import gpu_figure, gpu_noun, number_of
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpus_of_pods
 from ganger.why.checks.started import counts_of
-from ganger.why.overview_items import UnstartedJob, UnstartedJobs
+from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 JOBS: Final = 50
 """Most jobs on one page."""

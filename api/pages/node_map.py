@@ -13,8 +13,8 @@ from ganger.history.group_titles import GroupTitles
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import planned
-from ganger.why.explaining.node_map.mapping import node_map
-from ganger.why.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
+from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.why.explaining.topology_domains import kind_of_domain
 from ganger.worker.cluster import Cluster
 

@@ -9,8 +9,8 @@ from ganger.api.queries import At, state_in
 from ganger.api.replies import json_reply
 from ganger.api.schemas import answers
 from ganger.api.subjects import kind_in_path
-from ganger.why.explaining.node_map.mapping import node_map
-from ganger.why.explaining.node_map.parts import NodeMap
+from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.question import why
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)

@@ -16,8 +16,8 @@ from ganger.api.schemas import answers
 from ganger.api.tenants.answers import sight_of
 from ganger.history.times.moments import Moment
 from ganger.why.case.case import Case
-from ganger.why.overview import overview_at
-from ganger.why.overview_items import UnstartedJobs
+from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview_items import UnstartedJobs
 from ganger.worker.cluster import Cluster
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)

@@ -31,7 +31,7 @@ from ganger.domain.workloads.read_kinds.keeping import only
 from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
 from ganger.whatif.applied_gangs import apply_gang, is_gang
 from ganger.whatif.manifest_checks import check_manifest, refuse
-from ganger.why.trial.read_edits import declared_for, read_edit, ref_of
+from ganger.why.trial.editing import declared_for, read_edit, ref_of
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster

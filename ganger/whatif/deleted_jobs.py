@@ -14,7 +14,7 @@ from ganger.history.lookup.made_by import is_workload
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import stored_workload
-from ganger.why.trial.read_edits import deletion_of
+from ganger.why.trial.editing import deletion_of
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

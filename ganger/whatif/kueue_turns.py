@@ -16,7 +16,7 @@ from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_read
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.whatif.forking.forks import Fork
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.trial.queue_placing import ALL_ROLES, QueuePlacing
+from ganger.why.trial.admitted_gangs import ALL_ROLES, QueuePlacing
 from ganger.worker.object_views import record_of
 
 

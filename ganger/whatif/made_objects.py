@@ -20,8 +20,8 @@ from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import new_pods, own_gang_of
 from ganger.why.checks.runner import findings_of
+from ganger.why.trial.admitted_gangs import QueuePlacing
 from ganger.why.trial.as_observed import as_observed
-from ganger.why.trial.queue_placing import QueuePlacing
 
 
 class MadeObjects(NamedTuple):

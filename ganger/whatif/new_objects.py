@@ -32,7 +32,7 @@ from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.as_observed import as_observed
-from ganger.why.trial.read_edits import read_edit
+from ganger.why.trial.editing import read_edit
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 

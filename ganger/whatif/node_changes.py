@@ -12,8 +12,7 @@ from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.whatif.drain import belongs_to_node, made_again, pods_on
-from ganger.why.counterfactuals.claims.node_drivers import all_drivers_copied
-from ganger.why.counterfactuals.more_nodes import become_new_node
+from ganger.why.counterfactuals.more_nodes import all_drivers_copied, become_new_node
 from ganger.why.trial.editing import make
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster, random_uid

@@ -18,7 +18,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler
 from ganger.why.trial.unknown_room import why_unknown
-from ganger.why.waiting.held_gangs import held_gangs
+from ganger.why.waiting.observed_queue import held_gangs
 
 _MOST_DIAGNOSES: Final = 20
 """A diagnosis reads the whole cluster, so only so many are made for one list, unless all are asked for."""

@@ -37,8 +37,8 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.runner import findings_of
 from ganger.why.remedies.judging import doubts_placement
-from ganger.why.trial.queue_placing import QueuePlacing
-from ganger.why.trial.read_edits import declared_for
+from ganger.why.trial.admitted_gangs import QueuePlacing
+from ganger.why.trial.editing import declared_for
 from ganger.worker.batch import RequestOutcome
 
 _EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)

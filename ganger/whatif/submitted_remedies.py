@@ -21,7 +21,7 @@ from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.case import Case
-from ganger.why.case.job_size import further_step
+from ganger.why.case.job_edits import further_step
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import advised
 

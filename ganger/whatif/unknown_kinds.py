@@ -7,7 +7,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in
 from ganger.whatif.applied_gangs import is_gang
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.why.trial.read_edits import declared_for
+from ganger.why.trial.editing import declared_for
 
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 

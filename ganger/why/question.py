@@ -22,12 +22,11 @@ from ganger.why.answer.conclusions import Conclusions, Status, explanation_of
 from ganger.why.answer.explanation import AppliedRules, Explanation
 from ganger.why.answer.outlook import with_outlook
 from ganger.why.answer.status import first_of
-from ganger.why.answer.waiting_advice import with_waiting_advice
 from ganger.why.case.case import SCHEDULED_KINDS, Case
+from ganger.why.case.past_cluster import PastCluster
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.next_steps.adding import with_next_steps
-from ganger.why.past_cluster import PastCluster
+from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
 from ganger.why.remedies.proving import HelpKeeper, Remedied, with_remedies
 from ganger.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster

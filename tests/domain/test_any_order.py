@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.why.counterfactuals.any_order import FreeNode, places_left
+from ganger.why.counterfactuals.rivals import FreeNode, places_left
 
 
 def amounts(least, most):

@@ -12,7 +12,7 @@ from ganger.domain.log.events import PodAdded, PodBound
 from ganger.history import wait
 from ganger.store.engine import Store
 from ganger.why.answer.explanation import Explanation
-from ganger.why.explaining.waiting import queue_contention
+from ganger.why.waiting import queue as queue_contention
 from ganger.why.waiting.queue import queue_of
 from support.objects.build import START, Manifest, group, node, pod
 from support.running.live_cluster import Live

@@ -11,8 +11,8 @@ from ganger.domain.findings.finding import WAIT_FOR_JOBS, Outlook
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.why.answer.headline import headline_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.overview import unstarted_jobs
 from ganger.why.question import why_job
+from ganger.why.waiting.overview import unstarted_jobs
 from support.comparing.busy_sums import BusySums
 from support.objects.busy_clusters import POOL, POOLS, BusyCluster, busy_clusters
 from support.objects.small_clusters import RACK

@@ -21,8 +21,7 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.why.case.equal_jobs import first_equal
-from ganger.why.many_jobs import ManyJobs
-from ganger.why.waiting.job_demand import demand_of
+from ganger.why.waiting.many_jobs import ManyJobs, demand_of
 from support.objects.busy_clusters import BusyCluster
 from support.objects.saved import saved_clusters
 from support.objects.sweeps import as_sweep

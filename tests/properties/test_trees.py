@@ -17,8 +17,8 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.why.explaining.detail.attempt_again import RepeatedAttempt, lean_could_help
-from ganger.why.explaining.detail.node_verdicts import look
+from ganger.why.explaining.attempt_again import RepeatedAttempt, lean_could_help
+from ganger.why.explaining.levels import look
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from support.objects.build import START, Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import inner, leaf, within

@@ -16,8 +16,7 @@ from ganger.domain.state.state import State
 from ganger.store.engine import open_store
 from ganger.why.counterfactuals.goal import goal_for
 from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
-from ganger.why.trial.deadlines import interrupted_by
-from ganger.why.trial.trial import Trial
+from ganger.why.trial.trial import Trial, interrupted_by
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class
 from support.running.live_cluster import Live

@@ -25,7 +25,7 @@ from ganger.schedule import status_reporter
 from ganger.schedule.figures import SchedulerFigures
 from ganger.schedule.requests import ServerAnswer
 from ganger.store.log import EventLog
-from ganger.why.because import because
+from ganger.why.checks.runner import because
 from support.running.binding_world import BindingWorld
 
 FIXED_SIZES = (

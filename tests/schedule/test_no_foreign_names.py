@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import group, node, pod, priority_class, within
-from ganger.why.because import because
+from ganger.why.checks.runner import because
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

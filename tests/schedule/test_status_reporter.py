@@ -38,7 +38,7 @@ from ganger.schedule.status_reporter import (
     StatusReporter,
     with_cause,
 )
-from ganger.why.because import because
+from ganger.why.checks.runner import because
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.unreliable_api_server import (

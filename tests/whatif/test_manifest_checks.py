@@ -9,7 +9,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
-from ganger.why.trial.read_edits import declared_for
+from ganger.why.trial.editing import declared_for
 from support.commands.cli_world import Ganger
 from support.objects.submitted_manifests import EDITS, GPU, MAIN, NEW, POD, SUSPENDED, manifest, volume
 

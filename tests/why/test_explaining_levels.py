@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-import ganger.why.past_cluster
+import ganger.why.case.past_cluster
 from ganger.domain.describing.figures import VerdictKind
 from ganger.store.engine import Store
 from ganger.testing.manifests import configuration, priority_class
@@ -67,7 +67,7 @@ def test_level_1_decides_nothing_again_where_nothing_can_come_of_it(
         asked.append(level)
         return told
 
-    monkeypatch.setattr(ganger.why.past_cluster, "decided_again", noted)
+    monkeypatch.setattr(ganger.why.case.past_cluster, "decided_again", noted)
     for level in (0, 1):
         for subject in (TREE, "PodGroup/default/a", "Pod/default/b-0", "Node/n"):
             live.why(subject, level=level)

@@ -8,9 +8,9 @@ from ganger.cli.source.choose import Questions
 from ganger.cli.source.job_names import naming, nearest
 from ganger.cli.targets import AskedName, split_name
 from ganger.domain.errors import NotFound
-from ganger.why.overview_items import UnstartedJob
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.quota.tree import part_of
+from ganger.why.waiting.overview_items import UnstartedJob
 
 
 def jobs_called(

@@ -25,9 +25,9 @@ from ganger.why.answer.headline import (
     what_was_not_tried,
     why_no_help,
 )
-from ganger.why.overview_items import UnstartedJob
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
+from ganger.why.waiting.overview_items import UnstartedJob
 
 Fields = dict[str, Any]
 

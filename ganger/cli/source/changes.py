@@ -15,7 +15,7 @@ from ganger.whatif.node_changes import NodeChanges, NodesLike
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unknown_kinds import is_unknown_job, unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, as_wanted
-from ganger.why.trial.read_edits import declared_for
+from ganger.why.trial.editing import declared_for
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 

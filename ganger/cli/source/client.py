@@ -35,9 +35,9 @@ from ganger.sources.http_client.urls import parse_url
 from ganger.store.chain import StoredEvent
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
-from ganger.why.overview_items import UnstartedJobs
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryItem, StoryPage
+from ganger.why.waiting.overview_items import UnstartedJobs
 
 TIMEOUT_S = 60
 PATIENCE_S = 60

@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     from ganger.report.totals import GroupBy, Report
     from ganger.whatif.whatif import WhatIf
     from ganger.why.answer.explanation import Explanation
-    from ganger.why.overview_items import UnstartedJobs
     from ganger.why.quota.listing import QuotaListing
     from ganger.why.story.excerpt import Excerpt
     from ganger.why.story.items import StoryPage
+    from ganger.why.waiting.overview_items import UnstartedJobs
 
 
 class LocalQuestions:
@@ -47,7 +47,7 @@ class LocalQuestions:
 
     def overview(self, namespace: str | None, *, at: str | None) -> "UnstartedJobs":
         """The jobs that have not started, in `namespace` or in all."""
-        from ganger.why.overview import overview_at
+        from ganger.why.waiting.overview import overview_at
 
         return overview_at(self.cluster, moment_of(self.cluster, at), namespace)
 

@@ -11,7 +11,7 @@ from ganger.domain.findings.finding import Outlook
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, so_many
-from ganger.why.overview_items import UnstartedJob, UnstartedJobs
+from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 _SHORTEST_CAUSE: Final = 40
 _LINES_OF_CAUSE: Final = 3

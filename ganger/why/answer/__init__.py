@@ -1,1 +1,4 @@
-"""The Explanation: what is concluded from the findings, and the words that all views share."""
+"""The Explanation: what is concluded from the findings, and the words that all views share.
+
+Start with `concluding.py`; `explanation.py` has the fields.
+"""

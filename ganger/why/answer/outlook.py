@@ -35,8 +35,8 @@ from ganger.why.checks.awaited.ending_jobs import (
     pod_ends,
     running_job_of,
 )
-from ganger.why.checks.awaited.line import Line, line_of, own_job, scarcest_resource
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.line import Line, line_of, own_job, scarcest_resource
 from ganger.why.counterfactuals.protected_pods import is_of_system
 
 
@@ -105,7 +105,7 @@ def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> 
     """Whether there may be more room than on the nodes that were read."""
     if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
         return False
-    from ganger.why.checks.scheduling.autoscaler import scale_up_answers
+    from ganger.why.checks.common.scale_up import scale_up_answers
 
     placing = (each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread)
     if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):

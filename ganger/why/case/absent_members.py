@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.state.objects import Group
 from ganger.why.case.case import Case
-from ganger.why.trial.overdue_pods import is_overdue
+from ganger.why.trial.setbacks import is_overdue
 
 
 class Shortfall(NamedTuple):

@@ -12,14 +12,14 @@ from ganger.advising.scheduler_verdicts import (
 from ganger.advising.unread_objects import unread_nodes, was_read
 from ganger.domain.describing.figures import title
 from ganger.domain.state.queue import Lane
+from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.reported import Reported
 from ganger.why.case.same_cause import is_same_cause
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.detail.attempt_again import RepeatedAttempt
-from ganger.why.explaining.detail.levels import decided_again
+from ganger.why.explaining.attempt_again import RepeatedAttempt
 from ganger.why.explaining.explain import explain
-from ganger.why.past_cluster import PastCluster
+from ganger.why.explaining.levels import decided_again
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler, Opinion, SharedCopy
 
 

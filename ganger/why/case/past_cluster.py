@@ -23,9 +23,9 @@ from ganger.history.lookup.find import found_in, namespaces_with
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.detail.attempt_again import RepeatedAttempt, tells_more
-from ganger.why.explaining.detail.levels import as_logged, decided_again, eviction_in_detail
+from ganger.why.explaining.attempt_again import RepeatedAttempt, tells_more
 from ganger.why.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
+from ganger.why.explaining.levels import as_logged, decided_again, eviction_in_detail
 from ganger.why.explaining.question import Binding, Evicted, ref_of
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.cluster import Cluster

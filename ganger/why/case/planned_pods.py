@@ -40,9 +40,14 @@ from ganger.domain.workloads.kept.required_topologies import (
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import needs_no_room
-from ganger.why.trial.admitted_gangs import pod_with_defaults, priority_of, why_not_made
+from ganger.why.trial.admitted_gangs import (
+    ALL_ROLES,
+    QueuePlacing,
+    pod_with_defaults,
+    priority_of,
+    why_not_made,
+)
 from ganger.why.trial.planned_claims import PlannedClaims
-from ganger.why.trial.queue_placing import ALL_ROLES, QueuePlacing
 from ganger.why.trial.trial import Trial
 
 

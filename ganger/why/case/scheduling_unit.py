@@ -16,14 +16,14 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.case.dry_run import DryRun
+from ganger.why.case.past_cluster import PastCluster, with_details
 from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.reported import Reported
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.detail.attempt_again import RepeatedAttempt
-from ganger.why.explaining.detail.levels import decided_again
+from ganger.why.explaining.attempt_again import RepeatedAttempt
 from ganger.why.explaining.explain import explain
+from ganger.why.explaining.levels import decided_again
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.past_cluster import PastCluster, with_details
 from ganger.why.trial.dry_run_scheduler import SharedCopy
 
 

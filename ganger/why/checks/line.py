@@ -17,7 +17,7 @@ from ganger.domain.state.refused import Demand
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import may_get_nodes
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.counterfactuals.rivals import single_pods, waiting_rivals
 
 if TYPE_CHECKING:

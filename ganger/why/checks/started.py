@@ -20,7 +20,7 @@ from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, containers_in
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
-from ganger.why.checks.node_health import is_lost
+from ganger.why.checks.common.node_health import is_lost
 
 _OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
 """What blocks Pods at these stages does not count once a gang has its minimum."""

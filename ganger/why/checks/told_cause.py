@@ -1,6 +1,7 @@
 """A message that tells is the cause where ganger itself cannot tell."""
 
 from collections.abc import Sequence
+from hashlib import sha1
 from typing import Final
 
 from msgspec.structs import replace
@@ -12,6 +13,9 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import NODE
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import is_forbidden
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in
@@ -35,9 +39,7 @@ _FOR_POD_SLOTS: Final = "remove Pods that are not needed, or ask your administra
 def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings` for a reader. A trial cannot see a message end, so remedies are tested without this step."""
     if findings and findings[0].code == Code.CONTROLLER_NOT_RESUMED and not case.job.groups:
-        from ganger.why.checks.unread_workload import with_warning_of_workload
-
-        return [with_warning_of_workload(case, findings[0]), *findings[1:]]
+        return [_with_warning_of_workload(case, findings[0]), *findings[1:]]
     doubt = _main_doubt(findings)
     if doubt is None or has_started(case, findings) is not False:
         return list(findings)
@@ -117,3 +119,29 @@ def _is_guess(case: Case) -> bool:
     if unit is None or unit.standing is not Standing.FITS:
         return False
     return not (unit.reported.unjudged_reasons or unit.dry_run.unread_fields)
+
+
+def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
+    """`waiting`, which says that the job waits for Kueue, with the newest Event of its Workload.
+
+    Kueue names a Workload by its job, and a hash of that job's kind, API group, name and uid.
+    """
+    top = case.job.parts[0]
+    if top.declared is None:
+        return waiting
+    kind = top.declared.kind
+    identity = "\n".join((kind.name, kind.group, top.ref.name, top.uid)).encode()
+    name = f"{kind.name.lower()}-{top.ref.name}-{sha1(identity, usedforsecurity=False).hexdigest()[:5]}"
+    uid = _workload_uids(case.state).get(name)
+    if uid is None or not (said := case.said(uid)):
+        return waiting
+    ask = Remedy(kind="readWarning", phrase=("show Kueue's message to the administrator of the queue",))
+    clause = ("its Workload was not read, but Kueue gave a reason in an Event",)
+    return replace(waiting, clauses=(waiting.clauses[0], clause), said=said[0], remedies=(ask,))
+
+
+@once_per_state
+def _workload_uids(state: State) -> dict[str, str]:
+    """The uids of the Workloads that have an Event, by name."""
+    about = (each.manifest["about"] for each in state.read_objects.get(KUBE_EVENT.name, {}).values())
+    return {each["name"]: each["uid"] for each in about if each["kind"] == "Workload"}

@@ -9,8 +9,7 @@ from ganger.domain.kube.wording import named, number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.state import State
-from ganger.why.counterfactuals.changes import of_pods, subject_of, together
-from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.search_context import SearchContext, of_pods, subject_of, together
 from ganger.why.counterfactuals.trials import Prover
 
 _MOST = 256

@@ -10,9 +10,8 @@ from ganger.domain.describing.figures import title
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
-from ganger.why.counterfactuals.changes import of_pods, unchanged
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.search_context import SearchContext, of_pods, unchanged
 from ganger.why.counterfactuals.trials import Prover
 
 

@@ -7,9 +7,8 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.wording import named, number_of, pods_named
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
-from ganger.why.counterfactuals.changes import subject_of
 from ganger.why.counterfactuals.node_labels import with_labels
-from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.search_context import SearchContext, subject_of
 from ganger.why.counterfactuals.trials import Prover
 from ganger.why.explaining.members_that_differ import differing_groups, differing_pods, places_of
 from ganger.why.explaining.topology_domains import kind_of_domain

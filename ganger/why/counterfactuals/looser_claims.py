@@ -1,21 +1,20 @@
-"""Recreate ResourceClaims, or their templates, so that they ask for less."""
+"""Recreate ResourceClaims or their templates so that they ask for less, or delete DeviceTaintRules."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 from itertools import islice
 from typing import NamedTuple
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
-from ganger.domain.findings.edits import Edit, Manifest, RecreateObjects, Rewrite
+from ganger.domain.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
-from ganger.domain.kube.taint_meanings import may_be_tolerated
+from ganger.domain.kube.taint_meanings import may_be_tolerated, reports_fault
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
 from ganger.domain.kube.wording import named, pods_named, so_many
-from ganger.why.counterfactuals.changes import unchanged
 from ganger.why.counterfactuals.cordons import add_toleration
-from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.search_context import SearchContext, unchanged
 from ganger.why.counterfactuals.trials import Prover
 
 _MOST_SPECS = 4
@@ -144,3 +143,22 @@ def _devices(claim: Manifest) -> Manifest:
     spec = claim["spec"] if claim["kind"] == RESOURCE_CLAIM.name else claim["spec"]["spec"]
     devices: Manifest = spec["devices"]
     return devices
+
+
+def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Delete as few rules as are enough."""
+    rules = sorted(context.state.devices.taint_rules) if context.claims.any_devices else []
+    proved = prover.fewest(rules, lambda names: _delete_rules(context, names))
+    if proved is not None:
+        yield proved
+
+
+def _delete_rules(context: SearchContext, names: Sequence[str]) -> Remedy:
+    rules = context.state.devices.taint_rules
+    first = "repair the devices, then " if any(reports_fault(rules[name].taint) for name in names) else ""
+    return Remedy(
+        kind="untaintDevices",
+        phrase=(f"{first}delete {named(f'DeviceTaintRule {name}' for name in names)}",),
+        edits=tuple(DeleteObject("DeviceTaintRule", name) for name in names),
+        subjects=tuple(f"DeviceTaintRule/{name}" for name in names),
+    )

@@ -1,13 +1,16 @@
-"""Divide resources differently: each PodGroup of a tree gets its minimum before any gets more."""
+"""Change the order in which the members of a group or a tree get their nodes."""
 
 from collections.abc import Iterator
 
 from ganger.domain.admission.configuration.write import configuration_of
 from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Remedy
+from ganger.domain.kube.wording import pods_named
 from ganger.domain.state.objects import COMPOSITE
-from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.search_context import SearchContext, unchanged
 from ganger.why.counterfactuals.trials import Prover
+
+_MOST_SHAPES = 4
 
 
 def divide_lean(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
@@ -28,3 +31,21 @@ def divide_lean(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     proved = prover.prove(candidate)
     if proved is not None:
         yield proved
+
+
+def reorder(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """The Pods of one shape that must be tried after the others."""
+    if len(context.shapes) < 2:
+        return
+    for shape in context.shapes[:_MOST_SHAPES]:
+        pods = [pod for pod in context.waiting if pod.spec.shape == shape]
+        candidate = Remedy(
+            kind="reorder",
+            phrase=(f"recreate {pods_named(pods)}, to be tried after the others",),
+            edits=(context.recreated_pods(pods, unchanged),),
+            subjects=tuple(pod.subject for pod in pods),
+        )
+        proved = prover.prove(candidate)
+        if proved is not None:
+            yield proved
+            return

@@ -1,9 +1,10 @@
 """Add nodes like existing ones or, if none of those is enough, nodes with what the others lack."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from functools import partial, reduce
+from hashlib import sha256
 from itertools import count, islice
 from operator import add, or_
 from typing import Final, NamedTuple
@@ -19,8 +20,8 @@ from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
 from ganger.domain.state.asks import fewest_lacking
+from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
-from ganger.why.counterfactuals.claims.node_drivers import NodeDrivers
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
 from ganger.why.counterfactuals.node_labels import labels_for
 from ganger.why.counterfactuals.protected_pods import is_on_every_node
@@ -317,3 +318,63 @@ def _of_new_kind(
 def _distance(asked: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
     """The sort key of node sizes: few resources are lacking, and it has much of the scarcest ones."""
     return len(asked - size), [-size[name] for name in sorted(asked, key=scarce_first)]
+
+
+class NodeDrivers:
+    """The drivers of the node `model`, as far as the waiting Pods need them.
+
+    A pool which other nodes use too does not grow with a new node, so it is left out.
+    """
+
+    def __init__(self, context: SearchContext, model: str) -> None:
+        state, claims = context.state, context.claims
+        pools = state.devices.pools.near(model) if claims.any_devices else []
+        self._model = model
+        self._slices = [one for pool in pools if pool.is_only_for(model) for one in pool.slices]
+        self._csi_node = state.volumes.csi_nodes.get(model) if claims.any_volumes else None
+        self.device_count = sum(len(one.devices) for one in self._slices)
+
+    @property
+    def kind(self) -> Hashable:
+        """Equal for nodes with as many devices and the same limits of volumes."""
+        return self.device_count, self._csi_node and tuple(sorted(self._csi_node.limits.items()))
+
+    def copied_to(self, node: str) -> Iterator[ChangeObject]:
+        for one in self._slices:
+            yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
+        if self._csi_node is not None:
+            yield ChangeObject("CSINode", self._model, partial(_move_csi_node, node))
+
+
+def all_drivers_copied(state: State, model: str, node: str) -> Iterator[ChangeObject]:
+    """All that the drivers of `model` would publish on `node`, whichever Pods wait."""
+    for pool in state.devices.pools.near(model):
+        for one in pool.slices if pool.is_only_for(model) else ():
+            yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
+    if model in state.volumes.csi_nodes:
+        yield ChangeObject("CSINode", model, partial(_move_csi_node, node))
+
+
+def _move_slice(node: str, manifest: Manifest) -> None:
+    manifest["metadata"] = {"name": f"{node}-{manifest['metadata']['name']}"}
+    spec = manifest["spec"]
+    spec["pool"]["name"] = f"{node}/{spec['pool']['name']}"
+    devices = spec.get("devices") or []
+    for part in (spec, *devices):
+        if part.get("nodeName"):
+            part["nodeName"] = node
+    for device in devices:
+        _renew_uuids(node, device)
+
+
+def _renew_uuids(node: str, device: Manifest) -> None:
+    """A selector for one particular device must not match its copy. Equal values stay equal."""
+    for name, value in (device.get("attributes") or {}).items():
+        if name.lower().endswith("uuid") and value.get("string"):
+            value["string"] = sha256(f"{node}/{value['string']}".encode()).hexdigest()
+
+
+def _move_csi_node(node: str, manifest: Manifest) -> None:
+    manifest["metadata"] = {"name": node}
+    for driver in (manifest.get("spec") or {}).get("drivers") or ():
+        driver["nodeID"] = node

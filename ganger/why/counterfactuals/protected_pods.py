@@ -10,7 +10,7 @@ from typing import Final
 from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, near, spread_over
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.why.counterfactuals.claims.waiting_claims import WaitingClaims
+from ganger.why.counterfactuals.waiting_claims import WaitingClaims
 
 _OF_NODES: Final = ("DaemonSet", "Node")
 """The owners of Pods that come back on the same node. A static Pod is owned by its Node."""

@@ -21,8 +21,7 @@ from ganger.domain.kube.resources import (
     quantity_of,
 )
 from ganger.domain.state.objects import Pod
-from ganger.why.counterfactuals.changes import of_pods, unchanged
-from ganger.why.counterfactuals.search_context import SearchContext
+from ganger.why.counterfactuals.search_context import SearchContext, of_pods, unchanged
 from ganger.why.counterfactuals.trials import Prover
 
 _MOST_SHAPES = 4

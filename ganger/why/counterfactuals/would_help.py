@@ -10,24 +10,19 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.counterfactuals.changes import together
-from ganger.why.counterfactuals.claims.device_taints import untaint_devices
-from ganger.why.counterfactuals.claims.looser_claims import fewer_devices, loosen_claims
-from ganger.why.counterfactuals.cordons import repair_nodes, tolerate, uncordon
+from ganger.why.counterfactuals.cordons import clear_nodes, repair_nodes, tolerate, uncordon
 from ganger.why.counterfactuals.deletions import end_others, remove_others
 from ganger.why.counterfactuals.gates import fill_up, releases
 from ganger.why.counterfactuals.higher_priority import raise_priority
 from ganger.why.counterfactuals.homogeneity import agree
-from ganger.why.counterfactuals.lean_division import divide_lean
-from ganger.why.counterfactuals.looser_rules import loosen
+from ganger.why.counterfactuals.looser_claims import fewer_devices, loosen_claims, untaint_devices
+from ganger.why.counterfactuals.looser_rules import correct_selector, loosen
 from ganger.why.counterfactuals.lower_minimum import lower_minimum
+from ganger.why.counterfactuals.member_order import divide_lean, reorder
 from ganger.why.counterfactuals.more_nodes import add_nodes
-from ganger.why.counterfactuals.nearly_suitable_nodes import clear_nodes
 from ganger.why.counterfactuals.node_labels import label_nodes
-from ganger.why.counterfactuals.recreation_order import reorder
 from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
-from ganger.why.counterfactuals.search_context import SearchContext
-from ganger.why.counterfactuals.selectors import correct_selector
+from ganger.why.counterfactuals.search_context import SearchContext, together
 from ganger.why.counterfactuals.smaller_requests import lower_requests
 from ganger.why.counterfactuals.trials import Prover, TrialFork
 

@@ -4,14 +4,20 @@ They keep what filters read. They have no priorities, so that no Pod is preempte
 A gang of another system becomes a PodGroup of Kubernetes.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
+from ganger.domain.admission.api_types.storage import PersistentVolumeSource
+from ganger.domain.admission.claims.volume_sources import sources_in
+from ganger.domain.kube import kinds
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.state import State
+from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
 
 Manifest: TypeAlias = dict[str, Any]
 
 _OF_POD: Final = "affinity hostNetwork nodeSelector overhead resources tolerations topologySpreadConstraints"
+_ANNOTATIONS: Final = (BIND_COMPLETED, SELECTED_NODE)
 
 
 def plain_node(manifest: Manifest, *, cordoned: bool) -> Manifest:
@@ -58,3 +64,100 @@ def _container(container: Manifest) -> Manifest:
 
 def _only(fields: Mapping[str, Any], names: str) -> Manifest:
     return {name: fields[name] for name in names.split() if fields.get(name)}
+
+
+# The volumes and devices of an example, as manifests that an empty cluster admits.
+#
+# The objects get new uids there. So claims have no owners and no consumers, and Pods name their claims
+# directly, without templates.
+
+
+def with_claims(state: State, pod: Pod, manifest: Manifest) -> Manifest:
+    """The plain `manifest` of `pod` with its claims. The devices of a Pod on a node are allocated already."""
+    volumes = [
+        {"name": f"volume-{number}", "persistentVolumeClaim": {"claimName": key.partition("/")[2]}}
+        for number, key in enumerate(_volume_claims(state, pod))
+    ]
+    claims = [{"name": entry, "resourceClaimName": name} for entry, name in _resource_claims(state, pod)]
+    fields = {"volumes": volumes, "resourceClaims": claims}
+    return {**manifest, "spec": manifest["spec"] | {name: items for name, items in fields.items() if items}}
+
+
+def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
+    """The claims of `pods`, with all that decides whether they can be used on `nodes`."""
+    objects = state.volumes
+    claims = [objects.claims[key] for pod in pods for key in _volume_claims(state, pod)]
+    if not claims:
+        return
+    unbound = {claim.request.storage_class for claim in claims if not claim.is_bound}
+    volumes = [claim.volume for claim in claims if claim.volume is not None]
+    volumes += [volume.name for claim in claims for volume in objects.volumes_naming(claim.key)]
+    volumes += [volume.name for volume in objects.volumes_naming(None) if volume.storage_class in unbound]
+    attachments = [name for node in nodes for name in objects.attachments_on(node)]
+    volumes += [objects.attachments[name].volume for name in attachments]
+    capacities = (key for key, each in objects.capacities.items() if each.storage_class in unbound)
+    yield from _plain(state, kinds.CSI_DRIVER, objects.drivers)
+    yield from _plain(state, kinds.CSI_NODE, nodes)
+    yield from _plain(state, kinds.CSI_STORAGE_CAPACITY, capacities)
+    yield from _plain(state, kinds.STORAGE_CLASS, unbound)
+    yield from _plain(state, kinds.PERSISTENT_VOLUME, volumes)
+    yield from _plain(state, kinds.PERSISTENT_VOLUME_CLAIM, (claim.key for claim in claims))
+    yield from _plain(state, kinds.VOLUME_ATTACHMENT, attachments)
+
+
+def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
+    """The claims of the pending `pods`, the pools that may reach `nodes`, and the claims that use those."""
+    objects = state.devices
+    own = [f"{pod.namespace}/{name}" for pod in pods for _, name in _resource_claims(state, pod)]
+    if not own and not any(state.served_by_devices(pod.spec) for pod in pods):
+        return
+    named = {None, *nodes}
+    pools = {each.pool for each in objects.pools.slices.values() if each.node_names & named}
+    slices = (key for key, each in objects.pools.slices.items() if each.pool in pools)
+    others = (
+        key
+        for key, claim in objects.claims.items()
+        if claim.allocation is not None
+        and any(each.device_id.pool_id in pools for each in claim.allocation.devices)
+    )
+    yield from _plain(state, kinds.DEVICE_CLASS, objects.classes)
+    yield from _plain(state, kinds.DEVICE_TAINT_RULE, objects.taint_rules)
+    yield from _plain(state, kinds.RESOURCE_SLICE, slices)
+    yield from _plain(state, kinds.RESOURCE_CLAIM, (*own, *others))
+
+
+def _volume_claims(state: State, pod: Pod) -> list[str]:
+    keys = () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key)
+    return [key for key in keys if key in state.volumes.claims]
+
+
+def _resource_claims(state: State, pod: Pod) -> list[tuple[str, str]]:
+    """The entries of a pending Pod, each with the name of its claim."""
+    named = state.claimant(pod).claim_names() if pod.node is None else {}
+    return [(entry, name) for entry, name in named.items() if name is not None]
+
+
+def _plain(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Manifest]:
+    """Those of the objects that exist, sorted and each once."""
+    stored = state.other_objects.get(kind.name, {})
+    for key in sorted(stored.keys() & keys):
+        manifest = stored[key].current()
+        plain = {**manifest, **plain_object(manifest)}
+        given = manifest["metadata"].get("annotations") or {}
+        if annotations := {name: given[name] for name in _ANNOTATIONS if name in given}:
+            plain["metadata"]["annotations"] = annotations
+        (plain.get("status") or {}).pop("reservedFor", None)
+        ((plain.get("spec") or {}).get("claimRef") or {}).pop("uid", None)
+        _complete(kind, plain.get("spec") or {})
+        yield plain
+
+
+def _complete(kind: kinds.Kind, spec: Manifest) -> None:
+    """Add the fields that admission requires, and that a log does not keep since no filter reads them."""
+    if kind is kinds.CSI_NODE:
+        for driver in spec.get("drivers", ()):
+            driver.setdefault("nodeID", "example")
+    if kind is kinds.PERSISTENT_VOLUME and not sources_in(
+        PersistentVolumeSource.read(spec), PersistentVolumeSource
+    ):
+        spec["hostPath"] = {"path": "/example"}

@@ -24,13 +24,15 @@ from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.why.disagreements.claim_manifests import device_manifests, volume_manifests, with_claims
 from ganger.why.disagreements.plain_manifests import (
     Manifest,
+    device_manifests,
     plain_group,
     plain_node,
     plain_object,
     plain_pod,
+    volume_manifests,
+    with_claims,
 )
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster

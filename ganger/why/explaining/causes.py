@@ -16,7 +16,6 @@ from ganger.domain.state.group_forest import Chain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.findings_by_group import FindingsByGroup, lacks_places_for_more
 from ganger.why.explaining.misfits.closed_nodes import closed_clauses, closed_domains_of
 from ganger.why.explaining.misfits.nearly_suitable import (
     clauses,
@@ -25,7 +24,7 @@ from ganger.why.explaining.misfits.nearly_suitable import (
 )
 from ganger.why.explaining.misfits.why_none_fits import WhyNoneFits, misfit_of, objects_of, resource_of
 from ganger.why.explaining.question import Question
-from ganger.why.explaining.recorded_attempt import names
+from ganger.why.explaining.recorded_attempt import FindingsByGroup, lacks_places_for_more, names
 from ganger.why.explaining.topology_domains import best_domain, domains_line, kind_of_domain
 
 _OF_CLAIMS = (CauseKind.VOLUMES, CauseKind.RESOURCE_CLAIMS)

@@ -14,19 +14,21 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.eviction import eviction_part
 from ganger.why.explaining.question import (
     Question,
+    assumed_below,
+    binding_note,
     ended_below,
+    eviction_part,
     group_verdict,
     in_queue,
+    members_on_nodes,
     quorum_part,
     ref_of,
     refused,
 )
 from ganger.why.explaining.recorded_attempt import attempt_part, finding_of, names, refused_shapes
 from ganger.why.explaining.trees import in_tree
-from ganger.why.explaining.waiting.assumed_pods import assumed_below, binding_note, members_on_nodes
 
 
 def explain_group(question: Question, group: Group) -> Analysis:

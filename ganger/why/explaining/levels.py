@@ -4,26 +4,49 @@ These are levels 2 and 3, whether `siblings: lean` would have helped, and why me
 their group do not fit.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 
+import numpy as np
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import NodeOverview, Preemption, VerdictKind
+from ganger.domain.describing.figures import (
+    AlikeNodes,
+    EvictedUnit,
+    FreeRange,
+    NodeOverview,
+    NodeVerdict,
+    Preemption,
+    PreemptionCandidate,
+    Ruling,
+    ScoredNode,
+    VerdictKind,
+)
 from ganger.domain.describing.turns import TriedPod
+from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.profile import Profile
+from ganger.domain.kube.resources import quantity_of
+from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.log.scheduler_version import has_earlier_rules
+from ganger.domain.nodes.filter import Evaluation, evaluate
+from ganger.domain.nodes.node_columns import Mask
+from ganger.domain.nodes.plugins import gpu_packing
+from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
+from ganger.domain.nodes.score import Scores, score, weight_of
 from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.scheduling.policy import NodeWithVictims as Node
+from ganger.domain.scheduling.preemption import units_by_node
+from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
+from ganger.domain.scheduling.victims import allowances, subject_of, violating
+from ganger.domain.state.objects import Pod
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.causes import cause_of_refusal
-from ganger.why.explaining.detail.attempt_again import (
+from ganger.why.explaining.attempt_again import (
     RepeatedAttempt,
     lean_could_help,
     nothing_more_fits,
 )
-from ganger.why.explaining.detail.node_verdicts import look
-from ganger.why.explaining.detail.preemption_candidates import in_detail
-from ganger.why.explaining.findings_by_group import found_in
-from ganger.why.explaining.recorded_attempt import preemption_part, refused_shapes
+from ganger.why.explaining.causes import cause_of_refusal
+from ganger.why.explaining.recorded_attempt import found_in, names, preemption_part, refused_shapes
 
 
 def decided_again(analysis: Analysis, again: RepeatedAttempt, level: int) -> Analysis:
@@ -41,7 +64,7 @@ def decided_again(analysis: Analysis, again: RepeatedAttempt, level: int) -> Ana
     return replace(
         analysis,
         looks=tuple(_looks(analysis, again, every_node=level > 2)),
-        preemption=None if analysis.preemption is None else in_detail(again, analysis.preemption),
+        preemption=None if analysis.preemption is None else _in_detail(again, analysis.preemption),
     )
 
 
@@ -75,7 +98,7 @@ def eviction_in_detail(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     preemption = preemption_part(again.recorded)
     if preemption is None:
         return analysis
-    preemption = in_detail(again, preemption)
+    preemption = _in_detail(again, preemption)
     because = (
         "" if analysis.evicted.released else _because(preemption, reprieves=policy_of(again.state).reprieves)
     )
@@ -130,3 +153,204 @@ def _is_in(analysis: Analysis, turn: TriedPod) -> bool:
     """Whether the Pod of `turn` is on a node according to `analysis`."""
     name = turn.pod.name
     return any(name in place.pods for place in analysis.bound)
+
+
+# What filters and scores said about each node when a Pod was tried.
+
+
+def look(turn: TriedPod, *, every_node: bool) -> NodeOverview:
+    """The nodes as they were for a Pod; with `every_node`, also each node by itself."""
+    usage, shape = turn.usage, turn.shape
+    evaluation = evaluate(usage, shape)
+    rows = np.flatnonzero(evaluation.feasible)
+    scored = _scored(turn, score(usage, shape, rows)) if len(rows) else {}
+    chosen = scored.get(turn.node or "")
+    others = [each for each in scored.values() if each is not chosen]
+    said = _Said(turn, evaluation)
+    return NodeOverview(
+        pod=turn.pod.name,
+        requests={name: quantity_of(name, amount) for name, amount in shape.stated_requests},
+        where=turn.where,
+        total_nodes=len(usage),
+        chosen=chosen,
+        by=None if chosen is None else "nomination" if turn.pod.nominated == turn.node else "score",
+        second_best=None if chosen is None else min(others, key=_rank, default=None),
+        alike=said.alike(),
+        weights=_weights(usage.profile, next(iter(scored.values()), None)),
+        nodes=said.each(scored) if every_node else (),
+    )
+
+
+def _weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
+    """What a point of each score counts. The scores about claims rate only Pods with claims."""
+    rated = () if example is None else example.scores
+    scoring = (plugin for plugin in SCORES if plugin not in CLAIM_SCORES or plugin.name in rated)
+    own = {plugin.name: weight_of(plugin, profile.weights) for plugin in scoring}
+    own |= {score.name: score.weight for score in profile.added_scores}
+    return own | ({gpu_packing.NAME: gpu_packing.WEIGHT} if profile.packs_gpus else {})
+
+
+def _scored(turn: TriedPod, scores: Scores) -> dict[str, ScoredNode]:
+    """The nodes on which the Pod fits, by name, in the order of their names."""
+    points = {plugin: each.tolist() for plugin, each in scores.points.items()}
+    names = turn.usage.names
+    return {
+        names[row]: ScoredNode(
+            node=names[row], scores={plugin: each[at] for plugin, each in points.items()}, total=total
+        )
+        for at, (row, total) in enumerate(zip(scores.rows.tolist(), scores.total.tolist(), strict=True))
+    }
+
+
+def _rank(scored: ScoredNode) -> tuple[int, str]:
+    return (-scored.total, scored.node)
+
+
+class _Said:
+    """The results of the filters for N nodes, and the free amounts of the resources that the Pod requests."""
+
+    def __init__(self, turn: TriedPod, evaluation: Evaluation) -> None:
+        self._names = turn.usage.names
+        self._rulings = list(_rulings(evaluation, len(turn.usage)))
+        said = [mask for _, mask in self._rulings]
+        self._said = np.array(said, dtype=np.bool_).reshape(len(said), len(self._names))
+        self._hopeless = evaluation.unresolvable
+        self._free = {name: _free(turn, name) for name, _ in turn.shape.requests}
+
+    def alike(self) -> tuple[AlikeNodes, ...]:
+        """The nodes by result: first those on which the Pod fits, then the larger groups."""
+        columns = np.concatenate([self._said, self._hopeless[np.newaxis]])
+        by_verdict: dict[bytes, list[int]] = {}
+        for row, column in enumerate(columns.T):
+            by_verdict.setdefault(column.tobytes(), []).append(row)
+        groups = [self._group(rows) for rows in by_verdict.values()]
+        return tuple(sorted(groups, key=lambda group: (bool(group.verdict), -group.count, group.nodes)))
+
+    def each(self, scored: dict[str, ScoredNode]) -> tuple[NodeVerdict, ...]:
+        """Every node by itself, by name."""
+        found = []
+        for row, name in enumerate(self._names):
+            points = scored.get(name)
+            found.append(
+                NodeVerdict(
+                    node=name,
+                    verdict=self._verdict(row),
+                    free={each: quantity_of(each, free[row]) for each, free in self._free.items()},
+                    scores=None if points is None else points.scores,
+                    total=None if points is None else points.total,
+                )
+            )
+        return tuple(found)
+
+    def _group(self, rows: Sequence[int]) -> AlikeNodes:
+        return AlikeNodes(
+            nodes=compressed(self._names[row] for row in rows),
+            count=len(rows),
+            verdict=self._verdict(rows[0]),
+            free=tuple(
+                FreeRange(name=name, least=self._least(min, name, rows), most=self._least(max, name, rows))
+                for name in self._free
+            ),
+        )
+
+    def _least(self, choose: Callable[[list[int]], int], name: str, rows: Sequence[int]) -> str:
+        return quantity_of(name, choose([self._free[name][row] for row in rows]))
+
+    def _verdict(self, row: int) -> tuple[Ruling, ...]:
+        helps = not self._hopeless[row]
+        return tuple(
+            Ruling(filter=plugin, reason=reason, preemption_may_help=helps)
+            for ((plugin, reason), _), said in zip(self._rulings, self._said[:, row], strict=True)
+            if said
+        )
+
+
+def _rulings(evaluation: Evaluation, count: int) -> list[tuple[tuple[str, str], Mask]]:
+    """Filters with their reasons, and the nodes that they rule out."""
+    if evaluation.prefilter is not None and evaluation.prefilter_by is not None:
+        return [((evaluation.prefilter_by, evaluation.prefilter), np.ones(count, dtype=np.bool_))]
+    return [
+        ((verdict.filter, reason), mask)
+        for verdict in evaluation.verdicts
+        for reason, mask in verdict.reasons.items()
+    ]
+
+
+def _free(turn: TriedPod, resource: str) -> list[int]:
+    """The free amount of a resource on each node; 0 if more is used than the node has."""
+    usage = turn.usage
+    column = usage.columns.column.get(resource)
+    if column is None:
+        return [0] * len(usage)
+    return [max(int(amount), 0) for amount in usage.free(column).tolist()]
+
+
+# Preemption in detail: which Pods could have been evicted, which were, and why.
+
+
+def _in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
+    """`preemption` of an attempt, with the units that could have been evicted, and the candidate nodes."""
+    if not preemption.tried:
+        return preemption
+    victims, state = frozenset(preemption.victims), again.state
+    answered = again.recorded.findings.preemption
+    awaited = answered is not None and answered.answer == PreemptionAnswer.ONGOING.value
+    entity, at = again.entity, again.attempt.at
+    policy = policy_of(state)
+    units = sorted(policy.evictable(entity, at), key=Evicted.importance)
+    candidates: tuple[PreemptionCandidate, ...] = ()
+    cleared = [] if awaited or not victims else units
+    if again.entity.is_pod and not awaited:
+        nodes = again.diagnosis().resolvable
+        ranked = sorted(policy.nodes_for_pod(entity, units, nodes, at)[0], key=lambda each: each.order())
+        candidates = tuple(_candidates(ranked))
+        cleared = units_by_node(units, nodes).get(ranked[0].node, []) if ranked else []
+    if not policy.reprieves:
+        cleared = [unit for unit in cleared if any(pod.key in victims for pod in unit.pods)]
+    broken = violating(allowances(state), cleared)
+    evictable = tuple(
+        EvictedUnit(
+            unit=subject_of(state, unit),
+            order=order,
+            priority=unit.priority,
+            pods=names(pod.key for pod in unit.pods),
+            nodes=compressed(sorted({str(pod.node) for pod in unit.pods})),
+            fate=_victims_outcome(unit, victims, cleared),
+            breaks_budget=unit.name in broken,
+        )
+        for order, unit in enumerate(units, 1)
+    )
+    return Preemption(
+        tried=True,
+        outcome=preemption.outcome,
+        victims=preemption.victims,
+        units=evictable,
+        candidates=candidates,
+    )
+
+
+def _victims_outcome(unit: Evicted, victims: frozenset[str], cleared: Sequence[Evicted]) -> str:
+    if any(pod.key in victims for pod in unit.pods):
+        return "victim"
+    return "reprieved" if unit in cleared else "spared"
+
+
+def _candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
+    """The candidate nodes for a single Pod, the best first."""
+    before: Node | None = None
+    for node in ranked:
+        pods: list[Pod] = [pod for unit in node.victims for pod in unit.pods]
+        yield PreemptionCandidate(
+            node=node.node,
+            victims=tuple(pod.key for pod in pods),
+            broken_budgets=node.violations,
+            highest_priority=max(unit.priority for unit in node.victims),
+            pods=len(pods),
+            worse_by=None if before is None else _worse_by(before, node),
+        )
+        before = node
+
+
+def _worse_by(better: Node, worse: Node) -> str:
+    pairs = zip(better.compared, better.order(), worse.order(), strict=True)
+    return next(text for text, first, second in pairs if first != second)

@@ -1,27 +1,193 @@
 """Makes the map of nodes for an explanation."""
 
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
+from ganger.domain.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
 from ganger.domain.describing.figures import Explained
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import PODS, quantity_of
+from ganger.domain.kube.resources import PODS, quantity_of, shortage
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.scheduling.gpu.reservations import reservations
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Pod, PodStage
+from ganger.domain.nodes.filter import Evaluation, evaluate
+from ganger.domain.nodes.node_usage import NodeUsage
+from ganger.domain.nodes.place import place
+from ganger.domain.nodes.plugins.plugin import NodeFilter
+from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.scheduling.gpu.reservations import for_others, reservations
+from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
+from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.policies import policy_of
+from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod, PodStage
 from ganger.domain.state.state import State
-from ganger.why.explaining.node_map.needed_pods import needed_pods, waiting_below
-from ganger.why.explaining.node_map.parts import MappedDomain, MappedNode, NodeFit, NodeMap
-from ganger.why.explaining.node_map.room import RoomOnNode, room_on_nodes
+from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.why.explaining.topology_domains import kind_of_domain
 
 _KINDS_OF_DOMAINS: Final = ("rack", "zone")
 """Without a topology constraint, nodes are grouped by a label with one of these names, with any prefix."""
-
 _RANKS: Final = {finding: rank for rank, finding in enumerate(NodeFit)}
+
+
+class NeededPods(NamedTuple):
+    """The `pods` that `group` needs to start; `pod` is the one that did not fit, or else the last.
+
+    `chain` are the groups above `pod`, from its own upward. `group` is the first of them with a topology
+    constraint, or else its own. `others` is how many Pods wait in the rest of the tree.
+    """
+
+    pod: Pod
+    pods: Sequence[Pod]
+    group: Group | None = None
+    chain: Sequence[Group] = ()
+    others: int = 0
+
+
+def _needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
+    """What needs room for the cause in `explanation` to go away. `waiting` are the Pods of its object."""
+    pod = _deciding(state, explanation, waiting)
+    chain = () if pod.group is None else state.root_of(pod.group).groups
+    if chain and state.root_of(chain[0].key).root is None:
+        chain = chain[:1]  # the groups above it are no tree, and may be a ring
+    if not chain:
+        return NeededPods(pod, [pod])
+    group = next((each for each in chain if each.topology_key is not None), chain[0])
+    others = len(_waiting_below(state, chain[-1])) - len(_waiting_below(state, group))
+    return NeededPods(pod, _minimum(state, group, pod, chain), group, chain, others)
+
+
+def _waiting_below(state: State, group: Group) -> list[Pod]:
+    """The pending Pods of a PodGroup, or of all those below a composite."""
+    leaves = state.leaves_of(group.kind, group.key)
+    return [state.pods[key] for leaf in leaves for key in state.members_of(leaf).pending]
+
+
+def _deciding(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
+    """The first Pod that the cause names, or else the last one of the group that it names."""
+    cause = explanation.cause
+    if cause is None:
+        return waiting[-1]
+    group = state.group_of(cause.path[-1]) if cause.path else None
+    leaves = () if group is None else state.leaves_of(group.kind, group.key)
+    below = [pod for pod in waiting if pod.group in leaves] or waiting
+    named = set(cause.pods)
+    return next((pod for pod in below if pod.name in named), below[-1])
+
+
+def _minimum(state: State, group: Group, pod: Pod, chain: Sequence[Group]) -> list[Pod]:
+    """The Pods that bring `group` to its minimum, with `pod` if that is below it."""
+    if group.kind != POD_GROUP:
+        children = sorted(state.forest.children(group.key), key=lambda child: child not in chain)
+        return [each for child in children[: group.min_count] for each in _minimum(state, child, pod, chain)]
+    waiting = sorted(_waiting_below(state, group), key=lambda each: each is not pod)
+    missing = group.min_count - len(state.members_of(group.key).bound)
+    if missing <= 0:
+        return waiting if group in chain else []
+    return waiting[:missing]
+
+
+# How many of the needed Pods each node takes, or why it takes none.
+#
+# The Pods are placed as in a cycle, in each topology domain on its own. So rules among them count, and so
+# does a leader which takes the room of a worker. The filters then say what one more Pod finds on the other
+# nodes.
+
+
+class RoomOnNode(NamedTuple):
+    """A node `takes` so many Pods, and `placed` of them were put there. It `lacks` these resources."""
+
+    finding: NodeFit
+    takes: int = 0
+    placed: int = 0
+    reason: str = ""
+    lacks: tuple[str, ...] = ()
+
+
+def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, RoomOnNode]:
+    """The room on every node, by its name. Raises PluginError if an enabled plugin cannot be used."""
+    entity = state.entity_of(needed.pod)
+    assert entity is not None, "the Pod waits"
+    own = list(state.pending_of(entity))
+    room = _room_in(state, needed, policy_of(state).room_for(entity, own, now))
+    if held := {node for each in for_others(state, entity, now) for node in each.nodes}:
+        otherwise = _room_in(state, needed, usage_with_nominated(state, entity.priority, own))
+        for name, each in otherwise.items():
+            if name in held and each.takes and not room[name].takes:
+                room[name] = room[name]._replace(finding=NodeFit.HELD, reason="")
+    for name in avoided_nodes(state, entity, [needed.pod], now):
+        if not room[name].takes:
+            room[name] = RoomOnNode(NodeFit.RULED_OUT, reason=IS_AVOIDED)
+    return room
+
+
+def _room_in(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
+    shapes = {pod.key: shape for pod, shape in shaped(state, sorted(needed.pods, key=lambda p: p.arrival))}
+    counts, shape = Counter(shapes.values()), shapes[needed.pod.key]
+    key = None if needed.group is None else needed.group.topology_key
+    if key is None:
+        return dict(_room(usage, counts, shape))
+    domains = (usage.within(key, number) for number in range(len(usage.columns.domains(key))))
+    found = {name: room for domain in domains for name, room in _room(domain, counts, shape)}
+    return found | {name: RoomOnNode(NodeFit.RULED_OUT, reason=why) for name, why in _outside(state, needed)}
+
+
+def _room(
+    usage: NodeUsage, counts: Mapping[PodShape, int], shape: PodShape
+) -> Iterator[tuple[str, RoomOnNode]]:
+    # A Pod which is placed has its claims. Then the filters say nothing about a further Pod.
+    unplaced = None if shape.claimant is None else evaluate(usage, shape)
+    placed = Counter(row for each, count in counts.items() for row in place(usage, each, count))
+    evaluation, total = unplaced or evaluate(usage, shape), sum(counts.values())
+    more = (usage.capacity(shape, slice(None), limit=counts[shape]) * evaluation.feasible).tolist()
+    if unplaced is not None:
+        more = [0 if placed[row] else min(each, 1) for row, each in enumerate(more)]
+    has_rules = topology_counts(usage, shape) is not None  # then the filters speak for one more Pod only
+    for row, node in enumerate(usage.columns.facts):
+        takes = min(placed[row] + (min(more[row], 1) if has_rules else more[row]), total)
+        if takes:
+            yield node.name, RoomOnNode(NodeFit.FITS, takes, placed[row])
+        else:
+            yield node.name, _refusal(evaluation, row, node, shape)
+
+
+def _refusal(evaluation: Evaluation, row: int, node: NodeFacts, shape: PodShape) -> RoomOnNode:
+    """What the first filter that refuses `node` says."""
+    if evaluation.prefilter is not None:
+        return RoomOnNode(NodeFit.RULED_OUT, reason=evaluation.prefilter)
+    said = {
+        reason: verdict.filter
+        for verdict in evaluation.verdicts
+        for reason, nodes in verdict.reasons.items()
+        if nodes[row]
+    }
+    lacks = sorted(
+        (name for name in (*dict(shape.requests), PODS) if shortage(name) in said), key=scarce_first
+    )
+    if lacks:
+        finding = NodeFit.TOO_SMALL if evaluation.unresolvable[row] else NodeFit.FULL
+        return RoomOnNode(finding, reason=", ".join(map(shortage, lacks)), lacks=tuple(lacks))
+    reason, name = next(iter(said.items()))
+    plugin = filter_named(name)
+    obstacle = plugin.obstacle(node, shape) if isinstance(plugin, NodeFilter) else None
+    return RoomOnNode(NodeFit.RULED_OUT, reason=str(obstacle or reason))
+
+
+def _outside(state: State, needed: NeededPods) -> Iterator[tuple[str, str]]:
+    """The nodes that the topology constraints of the groups rule out, each with the reason."""
+    labels = {name: state.nodes.facts(name).labels for name in state.nodes.names()}
+    for group in needed.chain:
+        if (key := group.topology_key) is None:
+            continue
+        taken = {labels.get(str(pod.node), {}).get(key) for pod in state.bound_below(group.kind, group.key)}
+        for name, own in labels.items():
+            if key not in own:
+                yield name, f"lacks the label {key}"
+            elif taken - {own[key]}:
+                yield name, f"is not in the {kind_of_domain(key)} of the running members"
 
 
 def node_map(state: State, explanation: Explained) -> NodeMap:
@@ -36,8 +202,8 @@ def node_map(state: State, explanation: Explained) -> NodeMap:
     waiting = [pod for pod in own if pod.node is None]
     if not waiting:
         return _where_it_runs(state, explanation, own, now)
-    needed = needed_pods(state, explanation, waiting)
-    room = room_on_nodes(state, needed, now)
+    needed = _needed_pods(state, explanation, waiting)
+    room = _room_on_nodes(state, needed, now)
     resource = _deciding_resource([needed.pod], room.values())
     key = None if needed.group is None else needed.group.topology_key
     label = key or _usual_label(state)
@@ -66,7 +232,7 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
     if kind == "Pod" and (pod := state.pods.get(key)) is not None:
         return [pod] if state.stage_of(pod) in (PodStage.PENDING, PodStage.BOUND) else []
     if kind in (POD_GROUP, COMPOSITE) and (group := state.group_of(subject)) is not None:
-        return [*state.bound_below(kind, key), *waiting_below(state, group)]
+        return [*state.bound_below(kind, key), *_waiting_below(state, group)]
     return []
 
 

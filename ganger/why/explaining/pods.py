@@ -12,15 +12,21 @@ from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.causes import cause_of_misfit
-from ganger.why.explaining.eviction import eviction_part
-from ganger.why.explaining.question import Question, in_queue, quorum_part, ref_of, refused
+from ganger.why.explaining.question import (
+    Question,
+    binding_note,
+    eviction_part,
+    in_queue,
+    quorum_part,
+    ref_of,
+    refused,
+)
 from ganger.why.explaining.recorded_attempt import (
     attempt_part,
     names,
     refused_shapes,
 )
 from ganger.why.explaining.trees import in_tree
-from ganger.why.explaining.waiting.assumed_pods import binding_note
 
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)
 

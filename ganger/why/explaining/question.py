@@ -1,12 +1,13 @@
 """The input of analyses, and common parts for Pods and groups."""
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import Gate, LogMoment, ObjectRef, Quorum, VerdictKind
+from ganger.domain.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.domain.describing.next_try import (
     awaited_victims,
     line_of,
@@ -15,14 +16,16 @@ from ganger.domain.describing.next_try import (
     next_try_us,
     woken_by,
 )
-from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.times import rfc3339, rfc3339_micro
+from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.group_forest import Tree
-from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.state.objects import POD_GROUP, Group, Pod
+from ganger.domain.state.pre_bind import not_ready, timeout_of
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.devices.unusable_claims import cause_of_claim_gate
+from ganger.why.explaining.misfits.devices import cause_of_claim_gate
 from ganger.why.explaining.proofs.feasibility import feasibility
 from ganger.why.explaining.recorded_attempt import (
     RecordedAttempt,
@@ -30,7 +33,13 @@ from ganger.why.explaining.recorded_attempt import (
     finding_of,
     preemption_part,
 )
-from ganger.why.explaining.waiting.assumed_pods import assumed_below
+
+_FATES = {
+    LastOutcome.UNTRIED: VerdictKind.PENDING,
+    LastOutcome.REJECTED: VerdictKind.UNSCHEDULABLE,
+    LastOutcome.WAITING: VerdictKind.WAITING_ON_PREEMPTION,
+    LastOutcome.ERROR: VerdictKind.SCHEDULER_ERROR,
+}
 
 
 class Binding(NamedTuple):
@@ -153,14 +162,6 @@ def group_verdict(
     return _FATES[entity.verdict]
 
 
-_FATES = {
-    LastOutcome.UNTRIED: VerdictKind.PENDING,
-    LastOutcome.REJECTED: VerdictKind.UNSCHEDULABLE,
-    LastOutcome.WAITING: VerdictKind.WAITING_ON_PREEMPTION,
-    LastOutcome.ERROR: VerdictKind.SCHEDULER_ERROR,
-}
-
-
 def ended_below(state: State) -> Counter[str | None]:
     """How many Pods have ended, by the key of their PodGroup."""
     return Counter(pod.group for pod in state.pods.values() if pod.terminal)
@@ -199,3 +200,52 @@ def refused(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
         proof_by=shown.by,
         missed=shown.missed,
     )
+
+
+# Which entity preempted an object, from the log.
+
+
+def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
+    """Which entity preempted the object of the question; None if none did.
+
+    For a group that runs on after an eviction (`whole` is False), this is about the Pod that was evicted
+    last.
+    """
+    evicted = question.eviction
+    if evicted is None:
+        return None
+    return Eviction(
+        by=evicted.event.preemptor,
+        attempt_position=evicted.attempt.position,
+        position=evicted.position,
+        time=rfc3339_micro(evicted.event.at),
+        message=evicted.event.message,
+        pod="" if whole or evicted.event.released else evicted.event.pod,
+        released=evicted.event.released or UNSET,
+    )
+
+
+# Sentences for Pods whose node is decided, but which wait for their volumes or devices.
+
+
+def assumed_below(state: State, group: Group) -> list[Pod]:
+    """The members of `group`, and of the groups below it, which wait to be bound."""
+    on_nodes = state.bound_below(group.kind, group.key) if state.assumed else ()
+    return [pod for pod in on_nodes if pod.key in state.assumed]
+
+
+def members_on_nodes(on_nodes: int, assumed: Sequence[Pod]) -> str:
+    running = f"{so_many(on_nodes - len(assumed), 'member')} running"
+    return f"{running}, {len(assumed)} decided but not bound" if assumed else running
+
+
+def binding_note(state: State, pod: Pod) -> str:
+    """What the assumed `pod` waits for, and how long. The text follows its name."""
+    if pod.deletion is not None:
+        return "will not be bound"
+    found = not_ready(state, pod)
+    if found is None:
+        return "is ready to be bound"
+    if found.waits_for is None:
+        return f"cannot be bound: {found.error}"
+    return f"waits for {found.waits_for}; the binding times out at {rfc3339(timeout_of(pod))}"

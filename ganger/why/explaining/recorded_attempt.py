@@ -1,6 +1,6 @@
 """Converts the findings of an attempt to parts of an explanation."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from msgspec import UNSET
@@ -11,11 +11,14 @@ from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
 from ganger.domain.log.preemption_answers import PreemptionAnswer
+from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RefusedShape
 from ganger.why.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
 from ganger.why.explaining.misfits.obstacles import obstacles
 from ganger.why.explaining.topology_domains import domain_of
+
+REFUSED_BY = ("Unschedulable", "Error")
 
 
 class RecordedAttempt(NamedTuple):
@@ -116,3 +119,45 @@ def _figures_of(found: ResourceFinding, nodes: Suitability | None) -> Figures:
         free_in_cluster=quantity_of(found.name, free.in_cluster),
         free_elsewhere=quantity_of(found.name, free.elsewhere) if free.elsewhere else UNSET,
     )
+
+
+class FindingsByGroup(NamedTuple):
+    """The findings of an attempt for the groups of a tree, by subject."""
+
+    groups: Mapping[str, GroupFinding]
+    shapes: Mapping[str, tuple[ShapeFinding, ...]]
+    """Findings for members that did not fit."""
+
+    def ancestors(self, found: GroupFinding) -> list[GroupFinding]:
+        """The groups above one, the nearest first."""
+        above = []
+        while found.parent is not None:
+            found = self.groups[found.parent]
+            above.append(found)
+        return above
+
+    def refused_with(self, found: GroupFinding) -> GroupFinding | None:
+        """The group above that caused the refusal of this one; None if it was refused by itself."""
+        return None if found.refused_with is None else self.groups[found.refused_with]
+
+
+def lacks_places_for_more(found: GroupFinding) -> bool:
+    """Whether a PodGroup has its minimum, but none of the members that were tried fit.
+
+    Then a group above was refused, and the findings for this one were dropped.
+    """
+    beyond = found.scheduled >= found.minimum and not found.remaining and not found.placed
+    return found.group.startswith(f"{POD_GROUP}/") and beyond and bool(found.untried)
+
+
+def found_in(state: State, recorded: RecordedAttempt | None) -> FindingsByGroup | None:
+    """The findings of an attempt for a tree; None if there is no attempt, or not one for a tree."""
+    if recorded is None or not recorded.findings.groups:
+        return None
+    shapes: dict[str, tuple[ShapeFinding, ...]] = {}
+    for shape in recorded.findings.shapes:
+        pod = next((state.pods[key] for key in shape.pods if key in state.pods), None)
+        if pod is not None and pod.group is not None:
+            subject = f"{POD_GROUP}/{pod.group}"
+            shapes[subject] = (*shapes.get(subject, ()), shape)
+    return FindingsByGroup({found.group: found for found in recorded.findings.groups}, shapes)

@@ -12,10 +12,10 @@ from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.explaining.analysis import Analysis, RootCause
 from ganger.why.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
-from ganger.why.explaining.findings_by_group import REFUSED_BY, FindingsByGroup, found_in
 from ganger.why.explaining.members_that_differ import cause_of_error
 from ganger.why.explaining.misfits.why_none_fits import short_of
 from ganger.why.explaining.question import Question, ended_below, group_verdict, quorum_part
+from ganger.why.explaining.recorded_attempt import REFUSED_BY, FindingsByGroup, found_in
 from ganger.why.explaining.topology_domains import domains_line, placements_part
 
 _ENOUGH = "has its minimum, further members do not fit"

@@ -15,10 +15,9 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
-from ganger.why.checks.controller.operators import logs_of
-from ganger.why.checks.controller.parts import failed_probe, look_at
-from ganger.why.checks.program_logs import checking_program, log_step, program_of
-from ganger.why.checks.progress import unless_settled
+from ganger.why.checks.common.job_parts import failed_probe, look_at
+from ganger.why.checks.common.operators import logs_of
+from ganger.why.checks.common.program_logs import checking_program, log_step, program_of, unless_settled
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
 _IN_LOG: Final = ""

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy, Stage
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.changes import together
 from ganger.why.counterfactuals.more_nodes import add_nodes
 from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.why.counterfactuals.search_context import together
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import tested
 

@@ -11,31 +11,36 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.creation.containers import containers_of
+from ganger.domain.findings.commands import kubectl_set
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.jobs.own_gang import MIN_COUNT, decides_own_group
 from ganger.domain.workloads.jobs.reader import PodRole
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import commands_for
-from ganger.why.case.job_edits import deleting, in_templates
-from ganger.why.case.job_size import (
+from ganger.why.case.job_edits import (
     LOWER_MINIMUM,
     can_lower_group,
+    deleting,
     fewer_pods,
     further_step,
+    in_templates,
     lower_own_minimum,
     lower_where_set,
 )
 from ganger.why.case.planned_pods import PlannedJob, is_about_job
 from ganger.why.checks.awaited.ending_jobs import makes_room_for_itself
 from ganger.why.checks.awaited.standstill import ending
-from ganger.why.checks.scheduling.free_room import FreeRoom
-from ganger.why.counterfactuals.changes import together
-from ganger.why.remedies.groups_of_jobs import at_source
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.counterfactuals.search_context import together
+
+_JOB = BatchJobReader.declared
 
 
 def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
@@ -91,7 +96,7 @@ class _UsersObjects:
     def edited_by(self, change: Remedy) -> Remedy | None:
         if change.pods and (self._top is not None or self._is_planned(change)):
             return self._of_template(change)
-        if (of_job := at_source(self._case, change)) is not None:
+        if (of_job := _at_source(self._case, change)) is not None:
             return of_job
         if change.kind == LOWER_MINIMUM and (in_label := lower_where_set(self._case, change)) is not None:
             return in_label
@@ -201,3 +206,63 @@ def _keys_in(edit: Edit) -> Iterator[str]:
         yield from (*edit.pods, *(key for _, key in edit.others))
     elif isinstance(edit, ChangeObject | DeleteObject):
         yield edit.key
+
+
+# Moves a change of a PodGroup that the Job controller has made to where the controller takes it from.
+#
+# The controller writes minCount back, and makes a deleted PodGroup again as it was. Source: KEP-5547.
+
+
+def _at_source(case: Case, change: Remedy) -> Remedy | None:
+    """`change` of the minimum or the topology of a Job's PodGroup, where it lasts; None for any other."""
+    if change.kind not in (LOWER_MINIMUM, "dropConstraint") or change.pods or not change.subjects:
+        return None
+    if (source := _source_of(case, change.subjects[0])) is None:
+        return None
+    ref, where = source
+    edits, size = change.edits, int(change.after or 0)
+    if any(part.ref == ref and part.facts for part in case.job.parts):
+        rewrite = partial(_set_minimum, size) if change.kind == LOWER_MINIMUM else _drop_topology
+        edits = (*edits, ChangeObject(_JOB.name, ref.key, rewrite))
+    change = replace(change, subjects=(ref.subject,), edits=edits)
+    if change.kind != LOWER_MINIMUM:
+        words = (f"remove the topology constraint ({change.before}) from ", *where, ", and submit it again")
+        return replace(change, phrase=words)
+    change = replace(change, phrase=("lower minCount of ", *where, f" from {change.before} to {size}"))
+    if ref.kind != _JOB.kind.name:
+        return change
+    command = kubectl_set(ref, ("spec", *MIN_COUNT), size, group=_JOB.kind.group)
+    return replace(change, commands=(command,))
+
+
+def _source_of(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
+    """The Job or the Workload from which the Job controller has made a group, and the words for it."""
+    group = case.state.group_of(subject)
+    if group is None or group.foreign or group.kind != POD_GROUP:
+        return None
+    manifest = case.trial().manifest_at(group.manifest)
+    namespace, owners = manifest["metadata"]["namespace"], manifest["metadata"].get("ownerReferences") or ()
+    owner: Manifest = next((each for each in owners if each.get("controller")), {})
+    made_from = manifest["spec"].get("workloadRef")
+    if not made_from or (owner.get("apiVersion"), owner.get("kind")) != ("batch/v1", _JOB.kind.name):
+        return None
+    job = Ref(_JOB.kind.name, namespace, owner["name"])
+    read = next((part.manifest for part in case.job.parts if part.ref == job and part.facts), None)
+    if read is not None and read["spec"]["template"]["spec"].get("schedulingGroup"):
+        return None
+    # Only the Workload that the controller has made itself is an owner.
+    if any(each["kind"] == "Workload" for each in owners) or (read is not None and decides_own_group(read)):
+        return job, (job,)
+    workload = Ref("Workload", namespace, made_from["workloadName"])
+    return workload, (f"the template {made_from['templateName']} in ", workload)
+
+
+def _drop_topology(job: Manifest) -> None:
+    job["spec"].get("scheduling", {}).pop("schedulingConstraints", None)
+
+
+def _set_minimum(size: int, job: Manifest) -> None:
+    holder = job["spec"]
+    for name in MIN_COUNT[:-1]:
+        holder = holder.setdefault(name, {})
+    holder[MIN_COUNT[-1]] = size

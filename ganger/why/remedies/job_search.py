@@ -1,22 +1,45 @@
-"""The search for remedies at the scheduling stage, for a job with all the Pods that it wants."""
+"""The search for remedies at the scheduling stage: for a job with all its Pods, or for a Pod or a group."""
 
+from collections.abc import Callable, Collection, Sequence
 from functools import cached_property, partial
+from typing import Any, Final
 
-from ganger.domain.findings.edits import DeleteObject
+from msgspec.structs import replace
+
+from ganger.domain.errors import Refused
+from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.events import PodDeleted
+from ganger.domain.scheduling.gpu.holds import change_of_hold
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_about_job, planned, selected_by_queue
 from ganger.why.checks.awaited.ending_jobs import can_end, ending_pods, running_job_of
-from ganger.why.checks.scheduling.empty_nodes import to_fit_nodes
+from ganger.why.checks.common.free_room import to_fit_nodes
+from ganger.why.counterfactuals.goal import goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.search_context import OtherJob
-from ganger.why.counterfactuals.would_help import REPAIRS, SINGLE_CHANGES, Finder, HelpfulChanges
-from ganger.why.remedies.help_search import help_on, preempting_others
-from ganger.why.trial.published_holds import under_published_policy
-from ganger.why.trial.trial import Trial
+from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
+from ganger.why.counterfactuals.trials import TrialResult
+from ganger.why.counterfactuals.would_help import (
+    REPAIRS,
+    SINGLE_CHANGES,
+    Finder,
+    HelpfulChanges,
+    waiting_entity,
+    what_helps,
+)
+from ganger.why.trial.setbacks import relies_on_healing
+from ganger.why.trial.trial import Trial, interrupted_by
+from ganger.worker.object_views import SystemClass, as_stored, visible_of
+
+_EDITS_FOR_ONE_TRY: Final = 100
+"""A fork takes longer with more edits to make, so it uses more of the budget."""
+_OLDEST: Final = 8
+"""So many jobs are tried. Holds go by priority and age, so a later job seldom has one."""
 
 
 class JobSearch:
@@ -34,7 +57,7 @@ class JobSearch:
         self._outcome = ""
         if plan.entity is None:
             return
-        self._trial = trial = under_published_policy(plan.trial, plan.entity)
+        self._trial = trial = _under_published_policy(plan.trial, plan.entity)
         if case.state.observed is not None and plan.entity.gate is None:
             self._outcome = trial.decide(trial.state.queue.entities[plan.entity.name]).attempt.outcome
 
@@ -114,3 +137,99 @@ def other_job(case: Case, pod: Pod) -> OtherJob:
     """Return the job of a running `pod`, as a search sees it."""
     ref = running_job_of(case, pod)
     return OtherJob(ref.subject, case.about(ref).job.pods, partial(can_end, case, ref))
+
+
+# The search for changes that would start a Pod or a group. Each is tested on a Trial.
+
+
+def help_on(
+    trial: Trial,
+    kind: str,
+    key: str,
+    budget: SearchBudget,
+    *,
+    job: Collection[str] = (),
+    imposed: Collection[tuple[str, str]] = (),
+    job_of: Callable[[Pod], OtherJob],
+    only: Sequence[Finder] = (),
+) -> HelpfulChanges:
+    """Changes that would start the object, which waits on `trial`. That stays as it is.
+
+    `job` has the keys of all Pods of its job, if that was asked about. No change takes them away, and their
+    controller lets them go when they are made anew. `imposed` are the entries that its queue puts into their
+    nodeSelector. With `only`, no other finder is asked.
+    """
+    state = trial.state
+
+    def stored(of: str, name: str) -> dict[str, Any]:
+        record = visible_of(state, of, name)
+        assert record is not None, "the search asks for existing objects only"
+        assert not isinstance(record, SystemClass), (
+            "the search does not ask for PriorityClasses of the system"
+        )
+        return dict(as_stored(record, trial.manifest_at(record.manifest)))
+
+    def workload_of(pod: Pod) -> str | None:
+        return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
+
+    if (own := waiting_entity(state, kind, key)) is None:
+        return HelpfulChanges()
+    goal = goal_for(state, kind, key)
+
+    def fork(edits: Sequence[Edit]) -> TrialResult:
+        budget.spend(1 + len(edits) // _EDITS_FOR_ONE_TRY)
+        changed = trial.fork()
+        try:
+            changed.edit(edits, at_once=bool(job))
+        except Refused:
+            return TrialResult(started=False)
+        evicted = changed.run(goal, budget)
+        if evicted is None or relies_on_healing(
+            state, changed.state, own, changed.payloads[len(trial.payloads) :]
+        ):
+            return TrialResult(started=False)
+        return TrialResult(started=True, evicted=evicted)
+
+    with interrupted_by(budget):
+        return what_helps(SearchContext(state, own, stored, workload_of, job_of, imposed), fork, budget, only)
+
+
+def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
+    """`--preempt-others`, if the object, which is refused on `trial`, starts only with it. Raises CutOff."""
+    state = trial.state
+    if state.observed is None or all(map(state.may_evict, state.pods.values())):
+        return None
+    if waiting_entity(state, kind, key) is None:
+        return None
+    budget.spend()
+    allowed = trial.fork().assume(state.observed.handed_to(state.schedules, evicts_others=True))
+    if (evicted := allowed.run(goal := goal_for(allowed.state, kind, key), budget)) is None:
+        return None
+    if all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
+        return None
+    if trial.fork().run(goal, budget) is not None:
+        return None
+    return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)
+
+
+# Without the store of `ganger schedule`, a Trial finds the holds anew, by the policy on its Lease.
+
+
+def _under_published_policy(given: Trial, goal: Entity) -> Trial:
+    """A fork of `given`, with the policy `gpu` and its holds if the scheduler of `goal` has it."""
+    state, pod = given.state, next(given.state.pending_of(goal), None)
+    published = published_policy(state, pod.spec.scheduler) if pod and state.others_decide else None
+    if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu)):
+        return given.fork()
+    config = replace(state.config, gpu=policy, retry="onChange")
+    trial = given.fork().assume([*state.observed.handed_to((pod.spec.scheduler,)), config])
+    if (same := trial.state.queue.entities.get(goal.name)) is None or same.gate != goal.gate:
+        return given.fork()  # ganger schedule groups or gates these Pods in another way
+    ready = (each for each in trial.state.queue.entities.values() if each.gate is None)
+    for entity in sorted(ready, key=lambda each: (-each.priority, each.timestamp, each.arrival))[:_OLDEST]:
+        attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
+        if attempt.outcome == "unschedulable":
+            held = change_of_hold(trial.assume([attempt]).state, trial.now, trial.decide)
+            if held is not None and held.attempt.outcome == "unschedulable":
+                trial.assume(held.payloads)
+    return trial

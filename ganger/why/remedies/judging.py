@@ -13,8 +13,8 @@ from ganger.why.case.planned_pods import is_about_job, planned
 from ganger.why.checks.awaited.ending_jobs import fits_when_jobs_end, lasting_cause, may_only_wait
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.trial.deadlines import interrupted_by
 from ganger.why.trial.setbacks import relies_on_healing
+from ganger.why.trial.trial import interrupted_by
 
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 

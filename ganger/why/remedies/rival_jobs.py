@@ -28,7 +28,7 @@ from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.planned_pods import PlannedJob, is_about_job, planned
-from ganger.why.checks.awaited.line import (
+from ganger.why.checks.line import (
     Line,
     in_gang_queue,
     job_of_waiting,
@@ -122,7 +122,7 @@ def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, li
     if (
         cause.code == Code.CREATION_QUOTA_EXCEEDED
     ):  # it has no line: the controller that retries first gets it
-        from ganger.why.checks.creation.quota_rivals import quota_rivals
+        from ganger.why.checks.creation.quota_usage import quota_rivals
 
         return case.once(quota_rivals)
     if cause.code == Code.QUEUE_OVER_LIMIT:
@@ -172,7 +172,7 @@ def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> I
     from ganger.domain.quota.settle import settle
     from ganger.domain.workloads.queues.kueue.reading import kueue_reading
     from ganger.why.case.kueue.placing import shape_in_flavors
-    from ganger.why.case.kueue.queues_now import QueuesNow
+    from ganger.why.case.kueue.queued_workload import QueuesNow
 
     queued, queues = queued_workload(after), after.once_for_all(QueuesNow)
     settled = settle(queues.objects, queues.room.fits) if queued is None else queued.settlement

@@ -7,7 +7,7 @@ there is room for the gang can be asked all the same.
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count, islice
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -34,6 +34,7 @@ MOST_PLANNED_CLAIMS: Final = 2_000
 
 _NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)|.*\.csi\.driver")
 """Fields which a Pod must have, but which do not decide whether it fits. Older logs lack the CSI driver."""
+ALL_ROLES: Final = ""
 
 
 def if_admitted(trial: Trial, group: Group) -> Trial:
@@ -189,3 +190,10 @@ def _without_gates(manifest: Mapping[str, Any]) -> dict[str, Any]:
 
 def _raw(manifest: dict[str, Any]) -> msgspec.Raw:
     return msgspec.Raw(canonical(manifest))
+
+
+class QueuePlacing(NamedTuple):
+    """What a queue adds to Pods when it admits them, such as the nodes of a ResourceFlavor."""
+
+    node_selector: Mapping[str, str]
+    tolerations: Sequence[Mapping[str, Any]] = ()

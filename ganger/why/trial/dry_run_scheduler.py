@@ -4,7 +4,9 @@ It decides on any State of the cluster, in memory: now, and as it was when the o
 Nothing is written, nothing is bound, and no Pod ends that has not ended there.
 """
 
+from bisect import bisect_left
 from collections.abc import Iterator, Mapping
+from functools import cached_property
 from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
@@ -14,20 +16,20 @@ from ganger.advising.scheduler_verdicts import Refusal
 from ganger.advising.second_scheduler import first_verdict_of_attempt
 from ganger.domain.describing.event_summaries import room_on
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import AGREES, INCOMPLETE, NodeDeleted, PodAdded, PodAssumed
+from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.why.trial.read_ahead import ReadAhead
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import record_of
+from ganger.worker.object_views import manifest_in, record_of
 
 _RECENT: Final = 20
 """So many events about a group are looked at for Pods that came as it was refused."""
+_AT_A_TIME: Final = 200
 
 
 class Opinion(NamedTuple):
@@ -284,3 +286,27 @@ def group_of(state: State, record: Pod | Group) -> Group | None:
     if isinstance(record, Group):
         return record
     return None if record.group is None else state.groups.get(record.group)
+
+
+class ReadAhead:
+    """It expects questions about the attempts of the queue, and about the gangs of other systems."""
+
+    def __init__(self, cluster: Cluster, state: State) -> None:
+        self._cluster, self._state = cluster, state
+        self._events: dict[int, Event] = {}
+
+    def event(self, position: int) -> Event:
+        """As `Cluster.event`."""
+        if position not in self._events:
+            first = bisect_left(self._expected, position) // _AT_A_TIME * _AT_A_TIME
+            self._events |= self._cluster.events_at(self._expected[first : first + _AT_A_TIME])
+        return self._events.get(position) or self._cluster.event(position)
+
+    def manifest_at(self, position: int) -> Mapping[str, Any]:
+        return manifest_in(self.event(position))
+
+    @cached_property
+    def _expected(self) -> list[int]:
+        entities = self._state.queue.entities.values()
+        attempts = {at for each in entities for at in (each.last_attempt, each.findings_at) if at}
+        return sorted(attempts.union(each.manifest for each in self._state.groups.values() if each.foreign))

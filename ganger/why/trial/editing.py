@@ -1,7 +1,12 @@
-"""Makes edits on a batch, like the requests of a user."""
+"""Makes edits on a batch, like the requests of a user, also for kinds that are only read."""
 
+from collections.abc import Iterator, Mapping
 from copy import deepcopy
+from typing import Any, Final
 
+from msgspec import Raw, json
+
+from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import (
     ChangeObject,
     Configure,
@@ -12,9 +17,32 @@ from ganger.domain.findings.edits import (
     RecreateObjects,
     Rewrite,
 )
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named, not_found
-from ganger.why.counterfactuals.changes import as_asked
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import (
+    CompositePodGroupDeleted,
+    ObjectGone,
+    ObjectObserved,
+    Payload,
+    PodDeleted,
+    PodGroupDeleted,
+)
+from ganger.domain.state.objects import POD_GROUP, Pod
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.makers import ManifestsAt
+from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.viewing import JobView, view_of
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.needed_kinds import READ_KINDS
+from ganger.domain.workloads.other_kinds import other_kind_named
+from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.why.counterfactuals.search_context import as_asked
 from ganger.worker.batch import Batch
+
+_DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 
 
 def make(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
@@ -57,3 +85,102 @@ def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
     rewrite(manifest)
     batch.apply(manifest, namespace=None)
     return PutObject(manifest)
+
+
+# Edits of kinds that are only read, and what the controller of a job does after one.
+
+
+def declared_for(manifest: Mapping[str, Any]) -> ReadKind | None:
+    """The kind of `manifest`, if that is only read."""
+    return _DECLARED.get(qualified_kind(manifest))
+
+
+def read_kind_of(edit: Edit) -> ReadKind | None:
+    """The kind of the object that `edit` changes, if that is only read."""
+    if isinstance(edit, PutObject):
+        return declared_for(edit.manifest)
+    if isinstance(edit, ChangeObject | DeleteObject):
+        return _DECLARED.get(edit.kind) or other_kind_named(edit.kind)
+    return None
+
+
+def ref_of(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
+    """The object that `manifest` means. Raises BadRequest if it has no name."""
+    name = name_in(manifest)
+    namespace = str(manifest["metadata"].get("namespace") or "default") if kind.kind.namespaced else ""
+    return Ref(kind.kind.name, namespace, name)
+
+
+def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str) -> list[Payload]:
+    """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
+    assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
+    key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
+    ref, reader = Ref.of(f"{kind.kind.name}/{key}"), READER_OF.get(kind.name)
+    if other_kind_named(kind.name):
+        reader = READER_OF[kind.name]
+    known = state.read_objects.get(kind.name, {}).get(key)
+    if isinstance(edit, PutObject):
+        manifest = _applied(
+            kind, ref, edit.manifest, {"metadata": {"uid": uid}} if known is None else known.manifest
+        )
+    elif known is None:
+        raise not_found(kind.kind, ref.name)
+    elif isinstance(edit, ChangeObject):
+        edit.rewrite(manifest := known.manifest)
+    elif reader is None:
+        return [ObjectGone(key=key, kind=kind.name, uid=known.uid)]
+    else:
+        return list(deletion_of(view_of(state, manifests_at, ref)))
+    body = Raw(canonical(manifest))
+    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
+    facts = None if reader is None else facts_in(reader, manifest)
+    if reader is None or facts is None or known is None:
+        return [seen]
+    job = view_of(state, manifests_at, ref)
+    before = job.parts[0].facts if job.parts else None
+    if reader.keeps_its_size and before is not None and facts.roles != before.roles:
+        return [seen, *deletion_of(job._replace(parts=job.parts[1:], groups=()))]  # it is submitted again
+    return [seen, *map(_gone, _outdated(job, reader, facts))]
+
+
+def _applied(kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
+    """The kept fields of `wanted`, with what the cluster has written into the `known` object."""
+    metadata = {**known["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
+    metadata["uid"] = known["metadata"].get("uid", "")
+    try:
+        kept = picked(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
+    except ValueError as error:
+        raise BadRequest(f'{ref.kind} "{ref.name}" is invalid: {error}') from error
+    manifest: dict[str, Any] = json.decode(kept.body)
+    return manifest
+
+
+def deletion_of(job: JobView) -> Iterator[Payload]:
+    """The events with which a job goes, and all that it owns."""
+    yield from map(_gone, job.pods)
+    for group in job.groups:
+        deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
+        yield deleted(key=group.key, uid=group.uid)
+    for part in job.parts:
+        if part.declared is not None and part.manifest is not None:
+            yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
+
+
+def _outdated(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
+    """The Pods that a job loses if its object says `facts`. Those that it then lacks are planned anew."""
+    before = job.parts[0].facts if job.parts else None
+    if before is None:
+        return []
+    has_new_template = [each.template for each in facts.roles] != [each.template for each in before.roles]
+    if (facts.suspended and not before.suspended) or (has_new_template and reader.rolls_out):
+        return [pod for pod in job.pods if not pod.terminal]
+    if facts.roles == before.roles:
+        return []
+    size = sum(role.number for role in facts.roles)
+    if reader.rolls_out and not job.groups:  # the Pods that it keeps have their claims
+        return [*job.bound, *sorted(job.pending, key=lambda pod: (len(pod.name), pod.name))][size:]
+    return [*job.pending, *job.bound[size:]]
+
+
+def _gone(pod: Pod) -> PodDeleted:
+    return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node)

@@ -5,15 +5,22 @@ then seem to be enough although it relies on a stuck Pod ending, or on a node th
 """
 
 from collections.abc import Iterable
+from typing import Final
 
 from msgspec.structs import replace
 
+from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Payload, PodAssumed, PodBound
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.state.gpu.closures import closes_to
 from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
+from ganger.domain.workloads.read_kinds.events import events_about
+
+_PATIENCE_US: Final = 60 * SECOND
+"""How long after the grace period a kubelet may need."""
 
 
 def prolong_setbacks(state: State, now: int, end: int) -> None:
@@ -56,3 +63,19 @@ def relies_on_healing(before: State, after: State, entity: Entity, happened: Ite
         for pod, node in placed
         if pod is not None and after.entity_name(pod) == entity.name
     )
+
+
+def is_overdue(state: State, pod: Pod, now: int) -> bool:
+    """Whether ganger has given up on `pod`, or it is past its grace period by a minute."""
+    if (deletion := pod.deletion) is None:
+        return False
+    return now > deletion.at + deletion.grace * SECOND + _PATIENCE_US or is_given_up(state, pod)
+
+
+def is_given_up(state: State, pod: Pod) -> bool:
+    """Whether the policy `gpu` has found `pod` stuck. Without its store, the Event PodStuck tells that."""
+    if pod.key in state.gpu.setbacks.stuck:
+        return True
+    if pod.deletion is None or not state.others_decide:
+        return False
+    return any(each.reason == "PodStuck" for each in events_about(state, pod.namespace, pod.uid))

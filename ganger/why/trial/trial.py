@@ -5,13 +5,16 @@ other events there. So the manifests of its records must be read from the Trial.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
 from copy import copy
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import UNSET
 
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, PutObject
+from ganger.domain.interruption import CHECKS
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import (
     Added,
@@ -35,9 +38,7 @@ from ganger.domain.state.state import State
 from ganger.why.counterfactuals.goal import Goal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
-from ganger.why.trial.deadlines import interrupted_by
-from ganger.why.trial.overdue_pods import is_overdue
-from ganger.why.trial.setbacks import prolong_setbacks
+from ganger.why.trial.setbacks import is_overdue, prolong_setbacks
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -45,6 +46,7 @@ if TYPE_CHECKING:
 
 LONGEST = 3_600 * SECOND
 """How long a Trial runs at most: longer than any backoff."""
+_BUDGET: Final[ContextVar[SearchBudget | None]] = ContextVar("budget", default=None)
 
 
 class Trial:
@@ -95,8 +97,7 @@ class Trial:
         once. One with another template or size loses those that wait, or all in a rollout. With `at_once`, no
         other deletion takes time either.
         """
-        from ganger.why.trial.editing import make
-        from ganger.why.trial.read_edits import read_edit, read_kind_of
+        from ganger.why.trial.editing import make, read_edit, read_kind_of
 
         plain: list[Edit] = []
         batch, gone = self.new_batch(), dict[Payload, None]()
@@ -257,3 +258,21 @@ class MadeManifests(Mapping[int, Mapping[str, Any]]):
 
     def __len__(self) -> int:
         return len(self._all)
+
+
+@contextmanager
+def interrupted_by(budget: SearchBudget) -> Iterator[None]:
+    """In this context, CutOff is raised before the next run of a CEL selector once `budget` says stop."""
+    token = _BUDGET.set(budget)
+    try:
+        yield
+    finally:
+        _BUDGET.reset(token)
+
+
+def _check() -> None:
+    if (budget := _BUDGET.get()) is not None:
+        budget.check_stop()
+
+
+CHECKS.append(_check)

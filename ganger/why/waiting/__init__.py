@@ -1,1 +1,4 @@
-"""What waits in a cluster, since when, and behind what."""
+"""All that waits in a cluster, since when, and behind what: `why -A`, its metrics, and `ganger queue`.
+
+Start with `overview.py`.
+"""

@@ -31,8 +31,7 @@ from ganger.store.log import EventLog
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.outlook import outlook_of
 from ganger.why.checks.started import has_started, plainly_runs
-from ganger.why.many_jobs import ManyJobs
-from ganger.why.waiting.job_demand import demand_of, waits_since
+from ganger.why.waiting.many_jobs import ManyJobs, demand_of, waits_since
 from ganger.worker.cluster import Cluster
 
 AGAIN_AFTER_US: Final = 60 * SECOND

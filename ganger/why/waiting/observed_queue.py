@@ -1,11 +1,13 @@
 """The queue of an observed cluster: what its scheduler must place, and the gangs that other systems queue."""
 
+from collections.abc import Iterator
 from itertools import count
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec import UNSET
 from msgspec.structs import replace
 
+from ganger.advising.scheduler_verdicts import admission_of, refusal_of, system_of
 from ganger.domain.describing.queue_listing import (
     BINDING,
     QueuedEntity,
@@ -20,19 +22,47 @@ from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.headline import headline_first
 from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.events import VerdictObserved
+from ganger.domain.state.objects import Group
 from ganger.domain.state.pre_bind import not_ready
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
+from ganger.domain.workloads.foreign.adapter import Adapter
 from ganger.domain.workloads.read_scope import is_list
 from ganger.history.gaps import not_watched_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.explaining.members_that_differ import cause_of_difference
 from ganger.why.trial.admitted_gangs import planned_pods
-from ganger.why.waiting.held_gangs import HeldGang, held_gangs
 from ganger.worker.cluster import Cluster
 
 _LANES = (BINDING, *Lane)
+
+
+class HeldGang(NamedTuple):
+    """A `group` without Pods that `system` does not let go on. `said` is why, as far as it is known."""
+
+    group: Group
+    system: Adapter
+    said: VerdictObserved
+
+
+def held_gangs(cluster: Cluster, state: State) -> Iterator[HeldGang]:
+    """The gangs in `state` that have no Pods because their system holds them, by name."""
+    if state.observed is None:
+        return
+    with_pods = {pod.group for pod in state.pods.values()}
+    for _, group in sorted({**state.groups, **state.composites}.items()):
+        if not group.foreign or state.forest.chain(group.kind, group.key).root not in (None, group):
+            continue
+        if not with_pods.isdisjoint(state.leaves_of(group.kind, group.key)):
+            continue
+        system = system_of(cluster, group)
+        admission = admission_of(cluster, state, group)
+        if system is None or admission is None or admission.status != "False":
+            continue
+        refusal = refusal_of(cluster, state, group)
+        yield HeldGang(group, system, admission if refusal is None else refusal.words)
 
 
 def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:

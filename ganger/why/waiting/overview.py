@@ -28,9 +28,8 @@ from ganger.why.answer.outlook import with_outlook
 from ganger.why.case.case import Case
 from ganger.why.checks.outlook import outlook_of
 from ganger.why.checks.started import counts_of, has_started, plainly_runs
-from ganger.why.many_jobs import ManyJobs
-from ganger.why.overview_items import UnstartedJob, UnstartedJobs
-from ganger.why.waiting.job_demand import demand_of, waits_since
+from ganger.why.waiting.many_jobs import ManyJobs, demand_of, waits_since
+from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
 
 

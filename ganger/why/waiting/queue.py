@@ -1,8 +1,16 @@
 """The queue of a cluster, ganger's own or an observed one."""
 
-from ganger.domain.describing.queue_listing import QueueListing, list_queue
+from typing import Final
+
+from msgspec.structs import replace
+
+from ganger.domain.describing.contention import contention_of, holders, overtakers
+from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, list_queue
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
+
+MOST_ENTITIES: Final = 100
+"""Entities that a wide listing tells this of, the first ones: it takes milliseconds for each."""
 
 
 def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
@@ -15,8 +23,22 @@ def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) ->
         )
 
         listing = observed_queue(cluster, state, now)
-    if not wide:
-        return listing
-    from ganger.why.explaining.waiting.queue_contention import with_contention
+    return with_contention(state, listing) if wide else listing
 
-    return with_contention(state, listing)
+
+def with_contention(state: State, listing: QueueListing) -> QueueListing:
+    """`listing` with `held_by` and `overtaken_by`, from the Pods that exist in `state`."""
+    first, rest = listing.waiters[:MOST_ENTITIES], listing.waiters[MOST_ENTITIES:]
+    return replace(listing, waiters=(*(_with_contention(state, each) for each in first), *rest))
+
+
+def _with_contention(state: State, waiter: QueuedEntity) -> QueuedEntity:
+    entity = state.queue.entities.get(waiter.entity)
+    contention = None if entity is None else contention_of(state, entity)
+    if contention is None:
+        return replace(waiter, held_by=(), overtaken_by=())
+    return replace(
+        waiter,
+        held_by=tuple(each.subject for each in holders(state, contention)),
+        overtaken_by=tuple(each.subject for each in overtakers(state, contention)),
+    )

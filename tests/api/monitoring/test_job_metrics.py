@@ -17,8 +17,8 @@ from ganger.record.progress import RecorderProgress
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.store.errors import StoreUnavailable
-from ganger.why.many_jobs import ManyJobs
 from ganger.why.waiting.by_cause import JobsByCause
+from ganger.why.waiting.many_jobs import ManyJobs
 from support.objects.build import pod
 from support.pages.html_pages import Page
 from support.questions.asking import report

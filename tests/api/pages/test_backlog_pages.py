@@ -19,7 +19,7 @@ from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
-from ganger.why.overview import CheckingTime
+from ganger.why.waiting.overview import CheckingTime
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 from support.paths import TESTS

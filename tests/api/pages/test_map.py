@@ -12,7 +12,7 @@ from ganger.api.pages.node_map import map_values
 from ganger.api.pages.templating import part
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import configuration
-from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.explaining.map_of_nodes import node_map
 from support.objects.build import MemoryLog, group, node, pod
 from support.running.api_world import CORE, GROUPS, PODS, Api
 

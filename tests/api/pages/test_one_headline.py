@@ -10,7 +10,7 @@ from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.testing.manifests import priority_class
 from ganger.why.answer.headline import headline_of
-from ganger.why.because import because
+from ganger.why.checks.runner import because
 from ganger.why.question import why
 from support.commands.agent import in_process
 from support.objects.build import group, node, pod

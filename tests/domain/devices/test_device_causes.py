@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.describing.figures import Cause, CauseKind
 from ganger.history.wait import wait_in
 from ganger.testing.manifests import Manifest, composite, group, node, pod, priority_class, within
-from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.explaining.map_of_nodes import node_map
 from support.objects.books import MemoryCluster
 from support.objects.claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
 from support.objects.devices import COSTLY, DRIVER, claim, device, gpus, holding, model_is, pool, request

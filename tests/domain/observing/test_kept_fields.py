@@ -14,7 +14,7 @@ from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
 from ganger.tables.printer_columns import table_of
 from ganger.tables.table_facts import Facts
 from ganger.testing.memory_cluster import MemoryCluster
-from ganger.why.disagreements.claim_manifests import volume_manifests
+from ganger.why.disagreements.plain_manifests import volume_manifests
 from support.objects.build import Manifest, group
 from support.objects.claim_kinds import example, examples
 from support.running.observed import added, observed

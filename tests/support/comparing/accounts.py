@@ -32,10 +32,10 @@ from ganger.why.checks.started import (
     runs_on_lost_node,
     stage_of_pods,
 )
-from ganger.why.overview import overview_at
-from ganger.why.overview_items import UnstartedJob
 from ganger.why.question import why_job
-from ganger.why.waiting.job_demand import demand_of
+from ganger.why.waiting.many_jobs import demand_of
+from ganger.why.waiting.overview import overview_at
+from ganger.why.waiting.overview_items import UnstartedJob
 from ganger.worker.cluster import Cluster
 
 

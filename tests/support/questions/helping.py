@@ -6,8 +6,7 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.goal import goal_for
-from ganger.why.remedies.help_search import help_on
-from ganger.why.remedies.job_search import other_job
+from ganger.why.remedies.job_search import help_on, other_job
 from ganger.why.trial.editing import make
 from ganger.why.trial.trial import LONGEST, Trial
 from ganger.worker.batch import Request

@@ -13,10 +13,10 @@ from ganger.domain.quota.cycles import QuotaCycles
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.why import overview
 from ganger.why.checks.scheduling.no_room import NoRoom
-from ganger.why.overview import unstarted_jobs
 from ganger.why.question import why_job
+from ganger.why.waiting import overview
+from ganger.why.waiting.overview import unstarted_jobs
 from support.objects.build import group, node, pod
 from support.questions.asking import codes
 from support.running.observed import added, observed, refused

@@ -14,7 +14,7 @@ from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
-from ganger.why.trial.read_edits import declared_for
+from ganger.why.trial.editing import declared_for
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects import submitted_manifests as submitted

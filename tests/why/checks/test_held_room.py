@@ -17,9 +17,9 @@ from ganger.domain.state.stored_manifests import FOLLOWERS
 from ganger.schedule.status_reporter import NewReservations
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
-from ganger.why.because import because
+from ganger.why.checks.runner import because
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.explaining.map_of_nodes import node_map
 from ganger.why.question import why, why_job
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.services import observe, replica

@@ -21,7 +21,7 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import pod
 from ganger.why.counterfactuals.goal import Goal
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.explaining.map_of_nodes import node_map
 from ganger.why.question import why
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import story_of

@@ -8,8 +8,8 @@ from ganger.advising.unread_objects import gone_nodes
 from ganger.domain.findings.phrase import Ref
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
-from ganger.why.overview import unstarted_jobs
 from ganger.why.question import why_job
+from ganger.why.waiting.overview import unstarted_jobs
 from support.questions.asking import answer
 from support.running.observed import added, observed
 from support.running.staged_failures import StagedFailures

@@ -3,8 +3,8 @@
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.why.overview import unstarted_jobs
 from ganger.why.question import why_job
+from ganger.why.waiting.overview import unstarted_jobs
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
 from support.questions.asking import answer, case_of, codes
 from support.questions.creating import CREATED, thing

@@ -18,7 +18,7 @@ from ganger.domain.state.stored_manifests import TASK_MINIMUMS
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.node_map.mapping import node_map
+from ganger.why.explaining.map_of_nodes import node_map
 from ganger.why.question import why, why_job
 from support.objects.build import START
 from support.objects.devices import gpus, pool, resource

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from ganger.why.explaining.node_map.mapping import node_map
-from ganger.why.explaining.node_map.parts import MappedNode, NodeFit, NodeMap
+from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_parts import MappedNode, NodeFit, NodeMap
 from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
 from support.objects.small_clusters import play

@@ -15,8 +15,8 @@ from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import configuration
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.changes import as_asked
 from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.counterfactuals.search_context import as_asked
 from ganger.why.question import advised, why, why_job
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock

@@ -13,11 +13,12 @@ from ganger.whatif.applying import apply_any
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.edit_commands import commands_for
-from ganger.why.case.planned_pods import ALL_ROLES, QueuePlacing, planned
+from ganger.why.case.planned_pods import planned
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.remedies.proving import with_remedies
 from ganger.why.remedies.side_effects import with_side_effects
+from ganger.why.trial.admitted_gangs import ALL_ROLES, QueuePlacing
 from support.questions.creating import case_of, job, spec_of, thing
 
 GPU = "nvidia.com/gpu"

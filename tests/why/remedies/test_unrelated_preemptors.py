@@ -6,7 +6,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.remedies.help_search import preempting_others
+from ganger.why.remedies.job_search import preempting_others
 from ganger.why.trial.trial import Trial
 from support.questions.helping import changes_on
 from support.running.binding_world import BindingWorld

@@ -7,12 +7,12 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
 from ganger.domain.observing.observer import Observer
-from ganger.why import many_jobs
-from ganger.why.overview import overview_at
 from ganger.why.question import why
 from ganger.why.story.excerpt import Edge, Excerpt
 from ganger.why.story.story import story_of
+from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause
+from ganger.why.waiting.overview import overview_at
 from support.objects.build import group, node, pod
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made
 from support.objects.job_objects import pod as pod_of

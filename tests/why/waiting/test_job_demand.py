@@ -10,8 +10,8 @@ from ganger.cli.text.overview import render_overview
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.state.state import State
 from ganger.why.case.job_gpus import counts_in
-from ganger.why.overview import overview_at
 from ganger.why.waiting.by_cause import JobsByCause
+from ganger.why.waiting.overview import overview_at
 from support.objects.mixed_gpus import WAYS, job_with, supply
 from support.questions.asking import answer
 from support.running.observed import added, observed

@@ -57,7 +57,7 @@ def command(
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
         from ganger.record.handover import SchedulerRole
         from ganger.schedule.scheduler import Replica
-        from ganger.why.because import because
+        from ganger.why.checks.runner import because
 
         role = SchedulerRole(name, preempt_others)
         return Replica(cluster, client, role, keep=keep, config=config, because=because)

@@ -10,9 +10,9 @@ from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGro
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.domain.workloads.read_kinds.objects import object_of
 from ganger.why.case.case import Case
-from ganger.why.case.job_size import fewer_pods
+from ganger.why.case.job_edits import fewer_pods
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.trial.queue_placing import ALL_ROLES, QueuePlacing
+from ganger.why.trial.admitted_gangs import ALL_ROLES, QueuePlacing
 
 
 def flavors_of(queued: QueuedWorkload) -> dict[str, list[str]]:

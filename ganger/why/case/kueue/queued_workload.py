@@ -1,6 +1,6 @@
 """The Workload of a job, and what the model of Kueue decides about it. All its checks share it."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, Final
@@ -9,23 +9,109 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Ref, few_of
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND, parse_rfc3339
+from ganger.domain.observing.gangs.memberships import also_called
+from ganger.domain.quota.admission import Admissions
 from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade, Settlement
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaObjects
 from ganger.domain.quota.settle import settle
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
-from ganger.domain.workloads.queues.kueue.reading import kueue_reading
+from ganger.domain.workloads.queues.kueue.reading import kueue_reading, quota_objects
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
-from ganger.domain.workloads.read_kinds.kueue import WORKLOAD_PRIORITY_CLASS
-from ganger.why.case.case import Case
-from ganger.why.case.kueue.queues_now import QueuesNow
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
+from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
 
 _RETRY_US: Final = 11 * SECOND
 """Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""
+
+
+class QueuesNow:
+    """Of the State and the time of `case`; its job does not count. Results must not be changed."""
+
+    def __init__(self, case: Case) -> None:
+        self._case = case
+        self.objects = quota_objects(case.state, case.now)
+        self._nodes: dict[str, list[NodeFacts]] = {}
+        self._jobs: dict[str, Ref] = {}
+        self._pods: dict[str, tuple[Pod, ...]] = {}
+
+    @cached_property
+    def room(self) -> TopologyRoom:
+        return TopologyRoom(self._case.state)
+
+    @cached_property
+    def tree(self) -> QuotaTree:
+        return QuotaTree(self.objects)
+
+    @cached_property
+    def admissions(self) -> Admissions:
+        return Admissions(self.tree, self.room.fits)
+
+    def root_of(self, queue: ClusterQueue) -> QuotaNode:
+        return self.tree.path(queue.node)[-1]
+
+    def nodes_of(self, flavor: str) -> list[NodeFacts]:
+        """The nodes with the nodeLabels of `flavor`."""
+        if flavor not in self._nodes:
+            nodes, known = self._case.state.nodes, self.objects.flavors.get(flavor)
+            labels = {} if known is None else known.node_labels
+            every = map(nodes.facts, nodes.names())
+            self._nodes[flavor] = [each for each in every if labels.items() <= each.labels.items()]
+        return self._nodes[flavor]
+
+    def holders(self, queue: ClusterQueue, pair: Pair, limit: QuotaNode) -> list[KueueWorkload]:
+        """Those in `queue`, and in queues that borrow under the same `limit`. The largest come first."""
+        tree = self.tree
+        queues = tree.queues(limit)
+        near = [each for each in queues if each == queue.node or tree.borrowed(each, pair)]
+        found = [one for each in near for one in tree.holders(each, pair)]
+        found = found or [one for each in queues for one in tree.holders(each, pair)]
+        return sorted(found, key=lambda each: -each.reservation.usage[pair] if each.reservation else 0)
+
+    @cached_property
+    def last_returns(self) -> dict[QuotaNode, int]:
+        """By the root of each tree, when a Workload there last gave quota back, in microseconds."""
+        return {root: at for at, root in sorted(self._returns())}
+
+    def _returns(self) -> Iterator[tuple[int, QuotaNode]]:
+        for key, each in self.objects.workloads.items():
+            if (each.finished or each.evicted) and (queue := queue_of(self.objects, each)):
+                manifest = object_of(self._case.state, KUEUE_WORKLOAD, key) or {}
+                ended = condition_of(manifest, "Finished" if each.finished else "QuotaReserved")
+                if "lastTransitionTime" in ended:
+                    yield parse_rfc3339(ended["lastTransitionTime"]), self.root_of(queue)
+
+    def job_of(self, key: str) -> Ref:
+        """The job of a Workload, or else the Workload."""
+        if key not in self._jobs:
+            case, group = self._case, self._group_of(key)
+            ref = None if group is None else case.job_of(group)
+            own = Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}")
+            self._jobs[key] = own if ref is None or ref.kind in SCHEDULED_KINDS else ref
+        return self._jobs[key]
+
+    def pods_of(self, key: str) -> tuple[Pod, ...]:
+        if (group := self._group_of(key)) is None:
+            return ()
+        if key not in self._pods:
+            case = self._case
+            makers = case.makers
+            ref = case.job_of(group)
+            self._pods[key] = view_of(case.state, case.manifests_at, ref, makers).pods
+        return self._pods[key]
+
+    def _group_of(self, key: str) -> Group | None:
+        groups = self._case.state.groups
+        group = groups.get(also_called(key, "Kueue")) or groups.get(key)
+        return group if group is not None and group.foreign else None
 
 
 @dataclass(frozen=True)

@@ -20,9 +20,8 @@ from ganger.domain.workloads.jobs.registry import READERS
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.standstill import standstill_of
-from ganger.why.checks.pod_faults import pods_needed
-from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one, has_lone_pods
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom, ends_one_by_one, has_lone_pods
+from ganger.why.checks.common.pod_faults import pods_needed
 from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods
 from ganger.worker.object_views import record_of
 

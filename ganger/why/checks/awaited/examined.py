@@ -1,17 +1,24 @@
 """The jobs that use what a job waits for: those whose end is enough, and those at a standstill."""
 
+import dataclasses
 from collections.abc import Callable, Collection, Iterator, Sequence
+from heapq import nsmallest
 from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.deadlines import soonest_first
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import can_end, lacks_pods, runs_later
 from ganger.why.checks.awaited.standstill import Standstill, ending, examines_others, standstill_of
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.common.pod_faults import pods_needed
 from ganger.why.counterfactuals.trials import fewest_enough
 
 MOST_EXAMINED: Final = 100
@@ -95,3 +102,47 @@ def _remedies(stalled: Sequence[Standstill]) -> Iterator[Remedy]:
             commands=tuple(command for each in deletions for command in each.commands),
             stops_no_work=all(each.stops_no_work for each in deletions),
         )
+
+
+def with_node_users(case: Case, finding: Finding, pods: Sequence[Pod]) -> Finding:
+    """`finding`, by which `pods` lack a resource, with the jobs that keep this resource in vain."""
+    is_awaited = finding.is_used_by_others and finding.needs_change
+    if not (examines_others(case) and is_awaited and finding.resource and pods):
+        return finding
+    if not (stalled := standstills_among(case, _likely_stalled(case, pods, finding.resource))):
+        return finding
+    bound = {job: dataclasses.replace(case, ref=job).job.bound for job in stalled}
+    needed = pods_needed(case.job)
+    lacking = len(pods) if needed is None else max(min(needed - len(case.job.bound), len(pods)), 1)
+    topology_key = next((group.topology_key for group in case.job.groups), None)
+
+    def fits(room: FreeRoom) -> bool:
+        return (
+            room.places_in_one_domain(pods, topology_key) if topology_key else room.places(pods)
+        ) >= lacking
+
+    def is_enough(jobs: Collection[Ref]) -> bool:
+        room = FreeRoom(case.state)
+        room.take((pod for job in jobs for pod in bound[job]), -1)
+        return fits(room)
+
+    at_best = FreeRoom(case.state, is_empty=True)
+    could_fit = fits(at_best)
+    at_best.take(pod for each in bound.values() for pod in each)
+    can_wait = fits(at_best)
+    if not could_fit or (can_wait and not is_enough(stalled)):
+        return finding  # these jobs make no difference
+    return with_standstills(finding, stalled, is_enough, can_wait=can_wait)
+
+
+def _likely_stalled(case: Case, pods: Sequence[Pod], resource: str) -> list[Ref]:
+    """The jobs with `resource` on the nodes for `pods`: first by Pods that do not run, then by the oldest."""
+    room = FreeRoom(case.state)
+    nodes = {node for pod in {pod.spec.shape: pod for pod in pods}.values() for node in room.nodes_for(pod)}
+    users = (
+        pod
+        for pod in case.state.pods.values()
+        if pod.node in nodes and (resource == PODS or pod.spec.shape.requested(resource)) and is_active(pod)
+    )
+    first = nsmallest(MOST_EXAMINED, users, key=lambda pod: (pod.phase == "Running", pod.created_us, pod.key))
+    return list(dict.fromkeys(case.job_of(pod) for pod in first))

@@ -23,11 +23,11 @@ from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.kubelet import containers_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import condition_of, has_finished, is_admitted, stored_workload
+from ganger.why.checks.common.free_room import ends_one_by_one
+from ganger.why.checks.common.program_logs import KUEUE, checking_program
+from ganger.why.checks.common.scale_up import scale_up_answers
 from ganger.why.checks.outlook import outlook_of
-from ganger.why.checks.program_logs import KUEUE, checking_program
 from ganger.why.checks.registry import checks_of
-from ganger.why.checks.scheduling.autoscaler import scale_up_answers
-from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one
 from ganger.why.checks.started import enough_run, runs
 from ganger.worker.object_views import record_of
 

@@ -12,7 +12,7 @@ from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.workloads.reporters.binder import provisioning_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for, unbound_pods
 
 
 class ClaimsNotReady(Check):

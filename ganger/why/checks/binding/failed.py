@@ -11,9 +11,8 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.why.checks.program_logs import reading_program_log, scheduler_called
-from ganger.why.checks.progress import stalled_us
+from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.common.program_logs import reading_program_log, scheduler_called, stalled_us
 
 _PLUGINS: Final = {
     "VolumeBinding": ("its volumes did not become ready", "check the claims and their provisioner"),

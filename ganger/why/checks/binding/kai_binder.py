@@ -18,15 +18,14 @@ from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.operators import Operator
-from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST
+from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.domain.workloads.reporters.kubelet import containers_in
 from ganger.why.case.case import Case
-from ganger.why.case.kai_gangs import kai_gangs, last_start
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.why.checks.program_logs import Program, checking_program
+from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.common.program_logs import Program, checking_program
 
 _PATIENCE_US: Final = 60 * SECOND
 """A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""
@@ -123,3 +122,17 @@ def _waiting_reason(case: Case, holder: Ref) -> str:
     status = trouble_of(case.state, pod) if pod else None
     waiting = (each for each in containers_in(status or {}) if each.waits)
     return next((f" ({each.waits}, image {each.image})" for each in waiting), "")
+
+
+def kai_gangs(case: Case) -> list[dict[str, Any]]:
+    """Their kept fields."""
+    found = ((group, case.get(KAI_POD_GROUP, group.name)) for group in case.job.groups if group.foreign)
+    return [gang for group, gang in found if gang is not None and gang["metadata"]["uid"] == group.uid]
+
+
+def last_start(gang: Mapping[str, Any]) -> int:
+    """When KAI last chose nodes for a gang that had none, in microseconds; 0 if that is not known."""
+    try:
+        return parse_rfc3339(gang["metadata"]["annotations"][KAI_LAST_START])
+    except (KeyError, ValueError):  # KAI ignores a time that it cannot read, too
+        return 0

@@ -10,8 +10,8 @@ from ganger.domain.workloads.jobs.owners import owner_of
 from ganger.why.case.absent_members import Shortfall, shortfall_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import advice
-from ganger.why.checks.progress import unless_settled
+from ganger.why.checks.common.pod_faults import advice
+from ganger.why.checks.common.program_logs import unless_settled
 
 _SUMMARY: Final = ("its gang is below its minimum",)
 

@@ -1,4 +1,4 @@
-"""What the checks of this stage share: the parts of a job, and the change of one of their fields."""
+"""The parts of a job, and the change of one of their fields."""
 
 from collections.abc import Iterable, Iterator
 from functools import reduce

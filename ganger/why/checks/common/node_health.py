@@ -1,4 +1,4 @@
-"""What is wrong with a node: its conditions, and the Pods that should give it its devices."""
+"""What is wrong with a node: its conditions, its device plugins, and Pods that do not stop on it."""
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -7,8 +7,9 @@ from typing import Any, Final
 from ganger.advising.unread_objects import gone_nodes
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import Listed, Phrase, Ref
 from ganger.domain.kube import node_readiness
+from ganger.domain.kube.wording import named, number_of
 from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -16,6 +17,7 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
+from ganger.why.checks.common.pod_faults import advice
 from ganger.worker.cluster import Cluster
 
 _PROVIDES: Final = re.compile(r"driver|plugin|toolkit")
@@ -105,3 +107,29 @@ def _is_daemon(case: Case, pod: Pod) -> bool:
 def _conditions(case: Case, node: str) -> Sequence[Mapping[str, Any]]:
     position = case.state.node_records[node].manifest
     return (case.manifests_at([position])[position].get("status") or {}).get("conditions") or ()
+
+
+_IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its machine is certainly shut down"
+
+
+def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
+    """Which Pods have not ended, and where."""
+    nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
+    which = Listed.of(*(pod.subject for pod in pods))
+    what = f" on {named(nodes)} {number_of(count, 'has', 'have')} not ended"
+    if all(is_unreachable(state, node) for node in nodes):
+        return which, f"{what}: {number_of(len(nodes), 'the node is', 'the nodes are')} unreachable"
+    return which, f"{what} within the grace period"
+
+
+def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
+    """None is a forced deletion: the containers may still run, and use the devices."""
+    nodes = sorted({str(pod.node) for pod in pods})
+    if state.observed is None and all(pod.held_back for pod in pods):  # a simulated kubelet stops every Pod
+        phrase = ("check the finalizers of ", Listed.of(*(pod.subject for pod in pods)))
+        return (Remedy(kind="checkPod", phrase=phrase),)
+    look = f"check the kubelet and the container runtime of {named(nodes)}"
+    if all(is_unreachable(state, node) for node in nodes):
+        look = f"bring {named(nodes)} back; {_IF_SHUT_DOWN}"
+    commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
+    return advice("repairNode", look, *commands)

@@ -1,22 +1,30 @@
-"""The steps that lead to the log of a program. A step says "read the log" only with a command for that."""
+"""The steps that lead to the log of a program, and whether a job has waited too long for that program.
+
+A step says "read the log" only with a command for that.
+"""
 
 import re
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Finding, Remedy, Stage
+from ganger.domain.findings.finding import Finding, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.operators import Operator
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
-from ganger.why.checks.controller.operators import OF_KUBERNETES, logs_of, operator_of, operator_pod
-from ganger.why.checks.node_health import is_running
+from ganger.why.case.kueue.stored import condition_of, stored_workload
+from ganger.why.checks.common.job_parts import metadata_of
+from ganger.why.checks.common.node_health import is_running
+from ganger.why.checks.common.operators import OF_KUBERNETES, logs_of, operator_of, operator_pod
 
 _OTHER_PROGRAMS: Final = re.compile(r"scheduler|autoscaler|karpenter|binder")
+_PATIENCE_US: Final = 300 * SECOND
+"""A program that is well needs seconds."""
 
 
 class Program(NamedTuple):
@@ -109,3 +117,25 @@ def _pod_of(case: Case, program: Program) -> Ref | None:
 @once_per_state
 def _pods_of_other_programs(state: State) -> list[Pod]:
     return [pod for pod in state.pods.values() if _OTHER_PROGRAMS.search(pod.name) and not pod.terminal]
+
+
+def stalled_us(case: Case, said: Quoted | None = None) -> int:
+    """Return for how long the job has made no progress; 0 if that is a short time, or is not known.
+
+    Progress is that the job was created, admitted or given a Pod, or first got the message `said`.
+    """
+    stamps = [metadata_of(part).get("creationTimestamp") for part in case.job.parts]
+    stamps.append(condition_of(stored_workload(case) or {}, "Admitted").get("lastTransitionTime"))
+    try:
+        times = [parse_rfc3339(each) for each in stamps if isinstance(each, str)]
+    except ValueError:
+        return 0
+    times += (max(pod.created_us, pod.started_us or 0) for pod in case.job.pods)
+    times += (pod.deletion.at for pod in case.job.pods if pod.deletion)
+    since = max([*times, said.since if said else 0])
+    return case.now - since if since and case.now - since > _PATIENCE_US else 0
+
+
+def unless_settled(case: Case, said: Quoted | None = None, condition: str = "if that lasts, ") -> str:
+    """Return `condition`, with which a remedy begins; nothing if the wait has lasted already."""
+    return "" if stalled_us(case, said) else condition

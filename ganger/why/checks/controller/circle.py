@@ -19,7 +19,7 @@ from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import Standing
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.parts import going_parts
+from ganger.why.checks.common.job_parts import going_parts
 
 _OF_GANGS: Final = ("minCount", "minAvailable", "minMember")
 """What schedulers call the minimum of a gang in their messages."""

@@ -1,8 +1,4 @@
-"""A CronJob does not create the Jobs that its schedule asks for.
-
-The causes come in the order in which the controller tests them. Source: syncCronJob. It writes no warning
-for a deadline that is too short or for `Forbid`, so these causes are computed from the schedule.
-"""
+"""A CronJob has no Job yet, or does not create the Jobs that its schedule asks for."""
 
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
@@ -10,17 +6,18 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on, kubectl_set
+from ganger.domain.findings.commands import kubectl, kubectl_on, kubectl_set
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.jobs.reader import JobPart
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobReader
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import cron_runs, is_cron_job
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.operators import with_operator
-from ganger.why.checks.controller.parts import going_parts, look_at, metadata_of, setting
-from ganger.why.checks.program_logs import checking_program, program_of
+from ganger.why.checks.common.job_parts import going_parts, look_at, metadata_of, setting, top_facts
+from ganger.why.checks.common.operators import with_operator
+from ganger.why.checks.common.program_logs import checking_program, program_of
 
 if TYPE_CHECKING:
     from ganger.why.case.cron_schedules import CronRuns
@@ -32,6 +29,12 @@ _OF_THE_SPEC: Final = ("UnknownTimeZone", "UnparseableSchedule")
 
 
 class MissedRunsCheck(Check):
+    """A CronJob does not create the Jobs that its schedule asks for.
+
+    The causes come in the order in which the controller tests them. Source: syncCronJob. It writes no warning
+    for a deadline that is too short or for `Forbid`, so these causes are computed from the schedule.
+    """
+
     codes = (
         "controller.missedRuns",
         Code.CONTROLLER_NEVER_DUE,
@@ -162,3 +165,40 @@ def _unknown(case: Case, top: JobPart, problem: str) -> Finding:
     return replace(
         found, code=Code.CONTROLLER_SCHEDULE_UNKNOWN, status=Effect.UNKNOWN, not_judged=("schedule",)
     )
+
+
+class NoJobYetCheck(Check):
+    """A CronJob has no Job."""
+
+    codes = (Code.CONTROLLER_NO_JOB_YET,)
+
+    def applies(self, case: Case) -> bool:
+        parts = case.job.parts
+        return len(parts) == 1 and parts[0].declared is CronJobReader.declared and case.forked_at is None
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        top, facts = case.job.parts[0], top_facts(case)
+        if top.manifest is None or facts is None or facts.suspended or not case.job.missing:
+            return
+        runs = case.once(cron_runs)
+        if not (isinstance(runs, str) or runs.are_on_time):
+            return  # the check `missed_runs` says why no Job comes
+        last = (top.manifest.get("status") or {}).get("lastScheduleTime")
+        clauses: list[Phrase] = [
+            (f"it creates one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)
+        ]
+        if last is not None:
+            fate = "is gone" if case.has_read(BatchJobReader.declared) else "was not read"
+            clauses.append((f"its Job of {last} {fate}, and has not succeeded",))
+        name, namespace = top.ref.name, top.ref.namespace
+        command = kubectl("create", "job", f"{name}-now", f"--from=cronjob/{name}", namespace=namespace)
+        yield Finding(
+            code=Code.CONTROLLER_NO_JOB_YET,
+            status=Effect.WAITS,
+            summary=("it has created no Job yet" if last is None else "it has no Job",),
+            clauses=tuple(clauses),
+            said=next(iter(case.said(top.uid)), None),
+            remedies=(
+                Remedy(kind="runNow", phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
+            ),
+        )

@@ -1,4 +1,4 @@
-"""A job has succeeded or failed, a part of it has failed, or its deadline is over."""
+"""A job has ended: it has succeeded, has failed, is past its deadline, or is deleted."""
 
 import re
 from collections.abc import Iterator
@@ -9,17 +9,21 @@ from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stag
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
+from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.reporters import kubelet
+from ganger.history.history import newest_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.parts import going_parts, metadata_of, top_facts
-from ganger.why.checks.scheduling.stuck_holders import steps_for_stuck
-from ganger.why.trial.overdue_pods import is_overdue
+from ganger.why.checks.common.job_parts import going_parts, metadata_of, top_facts
+from ganger.why.checks.common.node_health import steps_for_stuck
+from ganger.why.trial.setbacks import is_overdue
 
 
 class EndedCheck(Check):
+    """A job has succeeded or failed, a part of it has failed, or its deadline is over."""
+
     codes = (
         "controller.finished",
         Code.CONTROLLER_FAILED,
@@ -178,3 +182,32 @@ def _names_of_pods(part: JobPart) -> str:
 
 def _when(said: Quoted) -> str:
     return f" at {rfc3339(said.since)}" if said.since else ""
+
+
+def deletion_of(case: Case) -> str | None:
+    """When the job was deleted; None if it was not."""
+    top = case.job.parts[0]
+    if top.manifest is not None:
+        return metadata_of(top).get("deletionTimestamp")
+    until = case.state.position if case.forked_at is None else case.forked_at
+    gone = newest_of(case.cluster.log, ObjectGone.__name__, top.ref.subject, after=0, until=until)
+    return None if gone is None else rfc3339(gone.at)
+
+
+class DeletedCheck(Check):
+    """The object of a job is deleted, or is being deleted."""
+
+    codes = (Code.CONTROLLER_DELETED,)
+
+    def applies(self, case: Case) -> bool:
+        return bool(case.job.parts) and case.job.parts[0].ref == case.ref
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (when := case.once(deletion_of)) is not None:
+            yield Finding(
+                code=Code.CONTROLLER_DELETED,
+                status=Effect.BLOCKS,
+                summary=("it is deleted",),
+                clauses=((case.ref, f" was deleted at {when}"),),
+                remedies=(Remedy(kind="resubmit", phrase=("submit it again",)),),
+            )

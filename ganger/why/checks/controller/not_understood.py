@@ -1,18 +1,26 @@
-"""The object of a job was not read, or ganger does not understand it."""
+"""ganger cannot judge a job: its object is unread or not understood, or it names another controller."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from ganger.advising.unread_kinds import how_to_get, refused_kind
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import needs_no_room
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.deleted import deletion_of
+from ganger.why.checks.common.job_parts import going_parts
+from ganger.why.checks.controller.ended import deletion_of
+from ganger.why.checks.started import runs_elsewhere
+
+_MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
 
 
 class NotUnderstoodCheck(Check):
+    """The object of a job was not read, or ganger does not understand it."""
+
     codes = ("controller.notUnderstood", "controller.ownerUnknown")
 
     def applies(self, case: Case) -> bool:
@@ -45,3 +53,36 @@ class NotUnderstoodCheck(Check):
                 said=None if case.job.pods else next(iter(case.said(top.uid)), None),
                 not_judged=() if case.job.pods else (top.ref.kind,),
             )
+
+
+class ManagedElsewhereCheck(Check):
+    """A job names another controller than the usual one, which has made no Pod in this cluster."""
+
+    codes = (Code.CONTROLLER_MANAGED_ELSEWHERE,)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        managed = next(((part, facts.manager) for part, facts in going_parts(case) if facts.manager), None)
+        if managed is None or case.job.pods or needs_no_room(case):
+            return
+        part, manager = managed
+        if runs_elsewhere(case):
+            yield Finding(
+                code=Code.CONTROLLER_MANAGED_ELSEWHERE,
+                status=Effect.CLEARED,
+                summary=(f"{manager} manages it, and says that it runs",),
+                clauses=(("its Pods are not in this cluster",),),
+                topic=Topic.NOTE,
+            )
+            return
+        yield Finding(
+            code=Code.CONTROLLER_MANAGED_ELSEWHERE,
+            status=Effect.UNKNOWN,
+            summary=("another controller manages it",),
+            clauses=(
+                ("managedBy of ", part.ref, f" is {manager}"),
+                ("MultiKueue runs its Pods in a worker cluster: ask there",)
+                if manager == _MULTI_KUEUE
+                else ("only that controller creates its Pods, and this cluster has none of them",),
+            ),
+            not_judged=("managedBy",),
+        )

@@ -1,22 +1,35 @@
-"""What the status of a job says, where its Pods suggest something else."""
+"""What the controller of a job reports in its status, its conditions and its Warning Events."""
 
 from collections.abc import Iterator
+from typing import Final
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_on
-from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
+from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.creation.refusals import creation_refusal
-from ganger.domain.workloads.jobs.reader import OperatorStatus, Order, Progress, is_active
+from ganger.domain.workloads.jobs.reader import JobPart, OperatorStatus, Order, Progress, is_active
 from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.parts import failed_probe, look_at, top_facts
-from ganger.why.checks.progress import unless_settled
+from ganger.why.checks.common.job_parts import (
+    current_warning,
+    failed_probe,
+    going_parts,
+    is_general,
+    look_at,
+    top_facts,
+)
+from ganger.why.checks.common.program_logs import unless_settled
 from ganger.why.checks.started import enough_run, runs
+
+_NOT_FOUND: Final = ("SchedulingDependencyNotFound", "WorkloadNotFound", "PodGroupTemplateNotFound")
 
 
 class OperatorStatusCheck(Check):
+    """What the status of a job says, where its Pods suggest something else."""
+
     codes = (Code.CONTROLLER_WAITS, Code.CONTROLLER_NOT_READY, "controller.note")
 
     def applies(self, case: Case) -> bool:
@@ -95,4 +108,127 @@ def _not_ready(case: Case, word: OperatorStatus) -> Finding:
 def _note(summary: Phrase, *clauses: Phrase) -> Finding:
     return Finding(
         code="controller.note", status=Effect.CLEARED, topic=Topic.NOTE, summary=summary, clauses=clauses
+    )
+
+
+class SchedulingBlockedCheck(Check):
+    """The Job controller makes no Pod while the Workload or the PodGroup of a Job is missing or wrong.
+
+    Source: KEP-5547, and the Job controller's job_scheduling_manager.go after 1.37.
+    """
+
+    codes = ("controller.schedulingBlocked",)
+
+    def applies(self, case: Case) -> bool:
+        """No controller writes a status on a copy of the cluster."""
+        return case.forked_at is None and bool(case.job.missing)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        for part, facts in going_parts(case):
+            if facts.blocked is None or case.once(enough_run):
+                continue
+            if facts.blocked.reason in _NOT_FOUND:
+                fault = "its Workload, or the template in it, is missing"
+                helps = "create what the message names, or correct the annotations of the Job"
+            else:
+                fault = "its Workload or PodGroup does not match it"
+                helps = "correct the object or the annotation that the message names"
+            yield Finding(
+                code="controller.schedulingBlocked",
+                status=Effect.BLOCKS,
+                summary=(fault,),
+                clauses=((part.ref, " has the condition SchedulingBlocked, so it gets no new Pod"),),
+                said=facts.blocked,
+                remedies=(look_at(part, helps),),
+            )
+            return
+
+
+class ReportsFaultCheck(Check):
+    """A part of a job, of a kind without its own reader, tells of a fault in its status or an Event."""
+
+    codes = ("controller.reportsFault",)
+
+    def applies(self, case: Case) -> bool:
+        """No controller runs on a copy of the cluster."""
+        top = top_facts(case)
+        is_going = top is None or not (top.has_ended or top.suspended)
+        return case.forked_at is None and is_going and any(map(is_general, case.job.parts))
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        """The status of the first part has its own check, and so has a Pod that was refused."""
+        parts = [part for part in case.job.parts if is_general(part)]
+        for part in parts:
+            facts = None if part is case.job.parts[0] else part.facts
+            if facts is not None and facts.operator_status is not None and facts.says(Progress.WAITS):
+                yield _fault(
+                    part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
+                )
+                return
+        if (warning := current_warning(case, parts)) is not None and not case.once(enough_run):
+            said, part = warning
+            yield _fault(
+                part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
+            )
+
+
+def _fault(part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
+    return Finding(
+        code="controller.reportsFault",
+        status=Effect.BLOCKS,
+        summary=("the controller of ", part.ref, " reports a fault"),
+        clauses=(clause,),
+        said=said,
+        remedies=(look_at(part, "remove the cause that the message names"),),
+    )
+
+
+class WarnsCheck(Check):
+    """All Pods of a job exist, and a part of it has had a Warning Event since they were made.
+
+    The warning may be harmless or over, so it comes after all causes that block the Pods.
+    """
+
+    codes = (Code.CONTROLLER_WARNS, "controller.note")
+
+    def applies(self, case: Case) -> bool:
+        """No controller runs on a copy of the cluster."""
+        job = case.job
+        return case.forked_at is None and not job.missing and bool(job.pending or job.bound)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        parts = [part for part, _ in going_parts(case) if not is_general(part) and case.said(part.uid)]
+        if not parts:
+            return
+        refused = _refused_later(case, parts)
+        if not case.once(enough_run):
+            if (warning := refused or current_warning(case, parts)) is not None:
+                yield _warns(*warning)
+        elif refused is not None:
+            said, part = refused
+            yield Finding(
+                code="controller.note",
+                status=Effect.CLEARED,
+                topic=Topic.NOTE,
+                summary=("its controller could not create something that it may need",),
+                clauses=((part.ref, f" had the warning {said.reason} at {rfc3339(said.last)}"),),
+                said=said,
+            )
+
+
+def _refused_later(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] | None:
+    """What was refused after the last Pod, such as a Service by which the Pods find each other."""
+    made = max(pod.created_us for pod in case.job.pods)
+    warnings = ((said, part) for part in parts for said in case.said(part.uid) if said.last > made)
+    return next((each for each in warnings if creation_refusal(each[0])), None)
+
+
+def _warns(said: Quoted, part: JobPart) -> Finding:
+    return Finding(
+        code=Code.CONTROLLER_WARNS,
+        status=Effect.WAITS,
+        summary=("its controller warns",),
+        clauses=((part.ref, f" has the warning {said.reason}, which is newer than all its Pods"),),
+        said=said,
+        results_from=tuple(stage for stage in Stage if stage is not Stage.CONTROLLER),
     )

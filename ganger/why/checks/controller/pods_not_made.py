@@ -1,4 +1,4 @@
-"""The controller of a job has not made all Pods that it needs, and no other check knows why."""
+"""A job lacks Pods: its controller has not made them, or no operator serves its kind."""
 
 from collections.abc import Iterator
 
@@ -15,20 +15,35 @@ from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_admitted
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.operators import is_unhandled, with_operator
-from ganger.why.checks.controller.parts import (
+from ganger.why.checks.common.job_parts import (
     failed_probe,
     going_parts,
+    is_general,
     is_suspended_by_queue,
     look_at,
     queue_named,
+    top_facts,
     warnings_of,
 )
-from ganger.why.checks.program_logs import KUEUE, checking_program, program_of, reading_program_log
-from ganger.why.checks.progress import unless_settled
+from ganger.why.checks.common.operators import (
+    has_no_status,
+    is_operator_down,
+    is_unhandled,
+    lacks_operator,
+    with_operator,
+)
+from ganger.why.checks.common.program_logs import (
+    KUEUE,
+    checking_program,
+    program_of,
+    reading_program_log,
+    unless_settled,
+)
 
 
 class PodsNotMadeCheck(Check):
+    """The controller of a job has not made all Pods that it needs, and no other check knows why."""
+
     codes = (Code.CONTROLLER_PODS_NOT_MADE, Code.CONTROLLER_NOT_RESUMED, Code.CONTROLLER_WARNS)
     is_last_resort = True
 
@@ -157,3 +172,65 @@ def _not_resumed(case: Case, part: JobPart) -> Finding:
         clauses=tuple(clauses),
         remedies=remedies,
     )
+
+
+class NoOperatorCheck(PodsNotMadeCheck):
+    """A job has no status, and no operator serves it. That matters even if its Pods would be refused, too."""
+
+    is_last_resort = False
+
+    def applies(self, case: Case) -> bool:
+        facts = top_facts(case)
+        if facts is None or facts.suspended or not (super().applies(case) and is_unhandled(case)):
+            return False
+        return not case.said(case.job.parts[0].uid) and lacks_operator(case)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        """The operator is only known by its name, so a cause that is certain comes first."""
+        return (replace(each, results_from=(Stage.QUEUE, Stage.CREATION)) for each in super().run(case))
+
+
+class NoPodsCheck(Check):
+    """A job has no Pod, or none but those that have succeeded, and its kind does not say if it wants more."""
+
+    codes = ("controller.noStatus", Code.CONTROLLER_NO_PODS)
+    is_last_resort = True
+
+    def applies(self, case: Case) -> bool:
+        """No controller runs on a copy of the cluster."""
+        job = case.job
+        is_empty = (
+            bool(job.parts) and job.wanted is None and all(pod.phase == "Succeeded" for pod in job.pods)
+        )
+        return case.forked_at is None and is_empty and is_general(job.parts[0])
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        top = case.job.parts[0]
+        if top.declared is None or top.manifest is None or top.facts is None or top.facts.has_ended:
+            return
+        has_made = bool(case.job.pods) or len(case.job.parts) > 1
+        if has_no_status(top) and not has_made and not top.facts.suspended:
+            controller, place = READER_OF[top.declared.name].controller, top.ref.namespace
+            found = Finding(
+                code="controller.noStatus",
+                status=Effect.BLOCKS,
+                summary=("no controller has handled it",),
+                clauses=((top.ref, " has no status and no Pod"),),
+                remedies=(look_at(top, f"check that {controller} runs, and watches namespace {place}"),),
+            )
+            yield with_operator(case, found)
+            return
+        found = Finding(
+            code=Code.CONTROLLER_NO_PODS,
+            status=Effect.UNKNOWN,
+            summary=("all its Pods have ended" if case.job.pods else "it has no Pod",),
+            clauses=(
+                ("it is suspended until its queue admits it",)
+                if top.facts.suspended
+                else ("the status of ", top.ref, " does not tell ganger whether it wants a new Pod"),
+            ),
+            said=None if top.facts.operator_status is None else top.facts.operator_status.said,
+            not_judged=(top.ref.kind,),
+            remedies=(look_at(top, "read its status"),),
+        )
+        yield with_operator(case, found) if is_operator_down(case) else found

@@ -1,11 +1,11 @@
-"""A job, or a part of it, is suspended, and no queue will resume it."""
+"""A job wants no Pods: it is suspended, or scaled to zero."""
 
 from collections.abc import Iterator
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.wording import number_of
 from ganger.domain.workloads.jobs.manifests import dotted
@@ -14,11 +14,19 @@ from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_admitted
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.parts import going_parts, is_general, is_suspended_by_queue, setting
-from ganger.why.checks.progress import stalled_us
+from ganger.why.checks.common.job_parts import (
+    going_parts,
+    is_general,
+    is_suspended_by_queue,
+    setting,
+    top_facts,
+)
+from ganger.why.checks.common.program_logs import stalled_us
 
 
 class SuspendedCheck(Check):
+    """A job, or a part of it, is suspended, and no queue will resume it."""
+
     codes = (Code.CONTROLLER_SUSPENDED, "controller.childSuspended")
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -70,3 +78,28 @@ def _is_left_suspended(case: Case, part: JobPart) -> bool:
     top = case.job.parts[0]
     is_whole = part is not top and len(case.job.groups) == 1 and is_suspended_by_queue(case, top)
     return is_whole and is_admitted(case) and bool(stalled_us(case))
+
+
+class ScaledToZeroCheck(Check):
+    """A job wants no Pod, since its replicas or its parallelism are 0.
+
+    A Job without parallelism has work left that it never does. A service with 0 replicas lacks nothing.
+    """
+
+    codes = (Code.CONTROLLER_SCALED_TO_ZERO,)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        facts = top_facts(case)
+        if facts is None or not facts.zero or facts.has_ended or case.job.wanted:
+            return
+        top, field = case.job.parts[0], dotted(facts.zero)
+        yield Finding(
+            code=Code.CONTROLLER_SCALED_TO_ZERO,
+            status=Effect.BLOCKS if facts.zero[-1] == "parallelism" else Effect.CLEARED,
+            topic=Topic.NOTE,
+            summary=("it is scaled to zero",),
+            clauses=((f"{field} of ", top.ref, " is 0, so it wants no Pod"),),
+            remedies=(
+                setting("scale", (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1),
+            ),
+        )

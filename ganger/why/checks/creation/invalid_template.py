@@ -1,16 +1,19 @@
-"""The API server finds a Pod invalid: as it is written, or after the defaults of a LimitRange."""
+"""A Pod of a template is invalid, or its priority differs from that of its PriorityClass."""
 
 import re
 from collections.abc import Iterator
 from typing import Any, Final
 
 from ganger.domain.admission.pods import pod_faults, set_defaults
+from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
 from ganger.domain.creation.containers import Json, containers_of, stated
 from ganger.domain.creation.defaults import defaults_of
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref
+from ganger.domain.findings.phrase import Phrase, Ref
+from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.kube.quantities import milli
+from ganger.domain.state.unread_claims import never_read
 from ganger.domain.workloads.creation.missing_pods import MissingPods, as_pod
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.read_kinds.policies import (
@@ -23,6 +26,7 @@ from ganger.why.checks.creation.template_check import (
     deletion,
     knows_templates,
     resubmit,
+    to_create,
 )
 
 _JUDGED: Final = re.compile(
@@ -32,6 +36,8 @@ _JUDGED: Final = re.compile(
 
 
 class InvalidTemplate(TemplateCheck):
+    """The API server finds a Pod invalid: as it is written, or after the defaults of a LimitRange."""
+
     codes = (Code.CREATION_INVALID_TEMPLATE,)
     reads = (LIMIT_RANGE,)
 
@@ -81,3 +87,36 @@ def _limit_as_requested(case: Case, resource: str) -> Remedy:
                 }
 
     return resubmit(case, f"with limits.{resource} equal to the request", change)
+
+
+class PriorityMismatch(TemplateCheck):
+    """A template sets a priority or a preemption policy other than that of its PriorityClass."""
+
+    codes = (Code.CREATION_PRIORITY_MISMATCH,)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        name = pods.spec.get("priorityClassName")
+        facts = (SYSTEM_CLASSES | case.state.priority_classes).get(name) if name else NO_CLASS
+        if facts is None or (not name and never_read(case.state, PRIORITY_CLASS)):
+            return
+        giver: Phrase = (Ref(PRIORITY_CLASS.name, "", name),) if name else ("a Pod without a PriorityClass",)
+        if name and not pods.asked.get("priorityClassName"):
+            giver = ("the default ", *giver)
+        for field, computed in (("priority", facts.value), ("preemptionPolicy", facts.preemption_policy)):
+            if (given := pods.spec.get(field)) not in (None, computed):
+                clauses = (
+                    (f"the template sets {field} {given}",),
+                    (*giver, f" has {computed}; they must be equal"),
+                )
+                yield Objection(clauses, (_without(case, field),))
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        field = "priority" if refusal.words["what"] == "priority" else "preemptionPolicy"
+        is_set = any(field in pods.asked for pods in to_create(case).pods)
+        if knows_templates(case) and not (is_set and never_read(case.state, PRIORITY_CLASS)):
+            return None
+        return Objection(((f"{field} of a Pod is not that of its PriorityClass",),), (_without(case, field),))
+
+
+def _without(case: Case, field: str) -> Remedy:
+    return resubmit(case, f"without {field}", lambda spec: spec.pop(field, None))

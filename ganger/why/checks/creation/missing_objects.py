@@ -1,38 +1,50 @@
-"""The ServiceAccount of a Pod does not exist."""
+"""The ServiceAccount, PriorityClass or RuntimeClass of a Pod is missing, or its namespace is terminating."""
 
 from collections.abc import Iterator
 
+from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS
+from ganger.domain.state.unread_claims import never_read
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.read_kinds.policies import (
+    RUNTIME_CLASS,
     SERVICE_ACCOUNT,
 )
+from ganger.domain.workloads.read_scope import has_listed_all
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
+    knows_templates,
+    resubmit,
+    to_create,
 )
 
 
 class ServiceAccountMissing(TemplateCheck):
+    """The ServiceAccount of a Pod does not exist."""
+
     codes = (Code.CREATION_SERVICE_ACCOUNT_MISSING,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("serviceAccountName") or pods.spec.get("serviceAccount")
         # Each namespace has the account `default`. Without it, those of this namespace were not read.
         if name and case.get(SERVICE_ACCOUNT, "default") and case.get(SERVICE_ACCOUNT, name) is None:
-            yield _missing(case, name)
+            yield _missing_service_account(case, name)
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        return None if case.get(SERVICE_ACCOUNT, refusal.name) else _missing(case, refusal.name)
+        return (
+            None if case.get(SERVICE_ACCOUNT, refusal.name) else _missing_service_account(case, refusal.name)
+        )
 
 
-def _missing(case: Case, name: str) -> Objection:
+def _missing_service_account(case: Case, name: str) -> Objection:
     ref = Ref(SERVICE_ACCOUNT.name, case.ref.namespace, name)
     manifest = {"apiVersion": "v1", "kind": ref.kind, "metadata": {"namespace": ref.namespace, "name": name}}
     remedy = Remedy(
@@ -43,3 +55,75 @@ def _missing(case: Case, name: str) -> Objection:
         commands=(kubectl("create", "serviceaccount", name, namespace=ref.namespace),),
     )
     return Objection(((ref, " does not exist"),), (remedy,), name)
+
+
+class NamespaceTerminating(TemplateCheck):
+    """The namespace of a job is being deleted. No Event says so: it cannot be created there either."""
+
+    codes = ("creation.namespaceTerminating",)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        record = case.state.other_objects.get(NAMESPACE.name, {}).get(case.ref.namespace)
+        if record is None:
+            return
+        metadata = case.manifests_at([record.manifest])[record.manifest]["metadata"]
+        if record.deletion is not None or metadata.get("deletionTimestamp"):
+            clause = (Ref(NAMESPACE.name, "", record.key), " is being deleted, and takes no new objects")
+            yield Objection((clause,), (resubmit(case, "in another namespace"),))
+
+
+class PriorityClassMissing(TemplateCheck):
+    """The PriorityClass of a Pod does not exist."""
+
+    codes = (Code.CREATION_PRIORITY_CLASS_MISSING,)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        name = pods.spec.get("priorityClassName")
+        is_read = has_listed_all(case.state, PRIORITY_CLASS) or not never_read(case.state, PRIORITY_CLASS)
+        if name and is_read and not _exists(case, name):
+            yield _missing_priority_class(case, name)
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        names = [pods.asked.get("priorityClassName") for pods in to_create(case).pods]
+        is_dropped = case.forked_at is not None and knows_templates(case) and not any(names)
+        return (
+            None if is_dropped or _exists(case, refusal.name) else _missing_priority_class(case, refusal.name)
+        )
+
+
+def _exists(case: Case, name: str) -> bool:
+    return name in case.state.priority_classes or name in SYSTEM_CLASSES
+
+
+def _missing_priority_class(case: Case, name: str) -> Objection:
+    ref = Ref(PRIORITY_CLASS.name, "", name)
+    create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
+    drop = resubmit(case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None))
+    return Objection(((ref, " does not exist"),), (create, drop), name)
+
+
+class RuntimeClassMissing(TemplateCheck):
+    """The RuntimeClass of a Pod does not exist."""
+
+    codes = (Code.CREATION_RUNTIME_CLASS_MISSING,)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        name = pods.spec.get("runtimeClassName")
+        if name and case.has_read(RUNTIME_CLASS) and case.get(RUNTIME_CLASS, name) is None:
+            yield _missing_runtime_class(case, name)
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        names = [pods.spec.get("runtimeClassName") for pods in to_create(case).pods]
+        is_dropped = case.forked_at is not None and knows_templates(case) and not any(names)
+        return (
+            None
+            if is_dropped or case.get(RUNTIME_CLASS, refusal.name)
+            else _missing_runtime_class(case, refusal.name)
+        )
+
+
+def _missing_runtime_class(case: Case, name: str) -> Objection:
+    ref = Ref(RUNTIME_CLASS.kind.name, "", name)
+    create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
+    drop = resubmit(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))
+    return Objection(((ref, " does not exist"),), (create, drop), name)

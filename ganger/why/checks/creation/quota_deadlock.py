@@ -21,11 +21,10 @@ from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case
-from ganger.why.checks.creation.quota_rivals import demands_of
-from ganger.why.checks.creation.quota_usage import uses_of
+from ganger.why.checks.common.deadlocks import deadlock_finding, waits_for_its_pods
+from ganger.why.checks.common.free_room import has_lone_pods
+from ganger.why.checks.creation.quota_usage import demands_of, uses_of
 from ganger.why.checks.creation.template_check import CreationCheck
-from ganger.why.checks.scheduling.deadlock import deadlock_finding, waits_for_its_pods
-from ganger.why.checks.scheduling.empty_nodes import has_lone_pods
 
 
 class _Share(NamedTuple):

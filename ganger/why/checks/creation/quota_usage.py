@@ -1,14 +1,20 @@
-"""Who uses how much of the ResourceQuotas of a namespace."""
+"""Who uses how much of the ResourceQuotas of a namespace, and which other jobs wait for them."""
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from itertools import islice
 from typing import NamedTuple
 
 from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import POD_OBJECTS, is_in_scope, quota_amounts, usage_of
+from ganger.domain.creation.quotas import POD_OBJECTS, Demand, is_in_scope, quota_amounts, usage_of
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
+from ganger.history.lookup.jobs import all_jobs
+from ganger.history.wait import MOST_LISTED
 from ganger.why.case.case import Case
+from ganger.why.checks.creation.template_check import is_held_before, to_create
 
 
 class QuotaUse(NamedTuple):
@@ -67,3 +73,34 @@ def _in_scope(
     counted: Sequence[tuple[Pod, Json, dict[str, int]]], quota: Json
 ) -> list[tuple[Pod, dict[str, int]]]:
     return [(pod, usage) for pod, spec, usage in counted if is_in_scope(spec, quota)]
+
+
+# The other jobs that wait for the ResourceQuotas of a namespace.
+#
+# A ResourceQuota has no queue: the controller that retries first gets the quota.
+
+
+def demands_of(case: Case, quotas: Mapping[str, Json]) -> list[Demand]:
+    """What the missing Pods of a job take of `quotas`, which are by name."""
+    return [
+        Demand(
+            pods.role.number,
+            {name: usage_of(pods.spec) for name, quota in quotas.items() if is_in_scope(pods.spec, quota)},
+        )
+        for pods in to_create(case).pods
+    ]
+
+
+def quota_rivals(case: Case) -> list[Ref]:
+    """Return the first other jobs of the namespace whose controllers try to create Pods now."""
+    own = {part.ref for part in case.job.parts}
+
+    def creates_pods(other: Case) -> bool:
+        if not other.job.missing or not own.isdisjoint(part.ref for part in other.job.parts):
+            return False
+        return not is_held_before(other, next(iter(to_create(other).refusals), None))
+
+    others = (
+        replace(case, ref=ref, level=0) for ref in all_jobs(case.cluster, case.state, case.ref.namespace)
+    )
+    return [each.ref for each in islice(filter(creates_pods, others), MOST_LISTED)]

@@ -1,4 +1,4 @@
-"""A ResourceQuota has too little left for the missing Pods."""
+"""A ResourceQuota refuses the Pods: it has too little left, or they do not state what it limits."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.creation.containers import Json
+from ganger.domain.creation.containers import Json, containers_of
 from ganger.domain.creation.quotas import (
     POD_OBJECTS,
     Demand,
@@ -15,6 +15,7 @@ from ganger.domain.creation.quotas import (
     passing,
     quota_amounts,
     resource_of,
+    unspecified,
 )
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_patch
@@ -23,24 +24,31 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
 from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.workloads.creation.missing_pods import spare_of
+from ganger.domain.kube.wording import named
+from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_of
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
 from ganger.domain.workloads.jobs.ownership import ownership_in
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
+from ganger.domain.workloads.read_kinds.policies import (
+    LIMIT_RANGE,
+    RESOURCE_QUOTA,
+)
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.examined import examined
-from ganger.why.checks.creation.quota_rivals import demands_of
-from ganger.why.checks.creation.quota_usage import QuotaUse, uses_of
+from ganger.why.checks.common.free_room import ends_one_by_one
+from ganger.why.checks.creation.quota_usage import QuotaUse, demands_of, uses_of
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
+    TemplateCheck,
+    deletion,
+    knows_templates,
     refused,
+    resubmit,
     retried,
     to_create,
 )
-from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one
 from ganger.why.counterfactuals.trials import fewest_enough
 
 _OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
@@ -79,6 +87,8 @@ class _QuotaGap(NamedTuple):
 
 
 class QuotaExceeded(CreationCheck):
+    """A ResourceQuota has too little left for the missing Pods."""
+
     codes = (Code.CREATION_QUOTA_EXCEEDED,)
     reads = (RESOURCE_QUOTA,)
 
@@ -213,7 +223,7 @@ def _finding(
         never=not (case.job.bound or ends_one_by_one(case)) and any(gap.needed > gap.hard for gap in gaps),
     )
     if finding.never and case.level and not of_parts:
-        from ganger.why.case.job_size import fewer_pods
+        from ganger.why.case.job_edits import fewer_pods
 
         whole = {name: hard_of(quota) for name, quota in quotas.items()}
         too_many = sum(each.number for each in demands) - sum(passing(demands, whole))
@@ -329,3 +339,40 @@ def _removal(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iterator[Remedy]:
             edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
             subjects=tuple(job.subject for job in jobs),
         )
+
+
+class QuotaNeedsResources(TemplateCheck):
+    """A ResourceQuota limits cpu or memory, and a container does not state them."""
+
+    codes = (Code.CREATION_QUOTA_NEEDS_RESOURCES,)
+    reads = (RESOURCE_QUOTA, LIMIT_RANGE)
+
+    def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
+        if not case.has_read(LIMIT_RANGE) and case.job.pods and self.refusal(case) is None:
+            return  # other Pods passed, so a LimitRange that was not read may well set the values
+        for quota in case.objects(RESOURCE_QUOTA):
+            if lacking := unspecified(pods.spec, quota):
+                containers = named(dict.fromkeys(each for some in lacking.values() for each in some))
+                yield _objection(
+                    case, quota["metadata"]["name"], ", ".join(lacking), f"container {containers}"
+                )
+
+    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        known = {each.get("name") for pods in to_create(case).pods for each in containers_of(pods.spec)}
+        added = [
+            name for name in refusal.words.get("containers", "").split(",") if name and name not in known
+        ]
+        is_judged = knows_templates(case) and not added
+        if case.has_read(RESOURCE_QUOTA) and (is_judged or not case.get(RESOURCE_QUOTA, refusal.name)):
+            return None
+        who = f"container {named(added)}, which is added to the Pod," if added and known else "a container"
+        return _objection(case, refusal.name, refusal.words["what"], who)
+
+
+def _objection(case: Case, name: str, what: str, who: str) -> Objection:
+    quota = Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
+    clauses = ((quota, f" counts {what}, so each container must set it"), (f"{who} does not",))
+    remedies = [resubmit(case, f"with {what} in each container")]
+    if case.get(RESOURCE_QUOTA, name) is not None:
+        remedies.append(deletion(quota))
+    return Objection(clauses, tuple(remedies), name)

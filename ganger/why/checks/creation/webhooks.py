@@ -1,4 +1,4 @@
-"""A webhook or an admission policy refuses a Pod. Only an Event can show that."""
+"""Refusals that ganger cannot judge itself: by a webhook, by an admission policy, or in unknown words."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -18,10 +18,13 @@ from ganger.why.checks.creation.template_check import (
     refused,
     resubmit,
     retried,
+    to_create,
 )
 
 
 class RefusedByWebhook(CreationCheck):
+    """A webhook or an admission policy refuses a Pod. Only an Event can show that."""
+
     codes = (Code.CREATION_WEBHOOK_FAILED, Code.CREATION_WEBHOOK_DENIED, Code.CREATION_POLICY_DENIED)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -80,3 +83,22 @@ def _objection(
         remedies.append(Remedy(kind="deletePolicy", phrase=phrase))
     clause = (f"the API server could not call the webhook {refusal.name}",)
     return Objection((clause, *where), tuple(remedies))
+
+
+class UnknownRefusal(CreationCheck):
+    """What ganger cannot judge: an Event in unknown words, or a template that it does not know."""
+
+    codes = (Code.CREATION_REFUSED, "creation.notJudged")
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if refusal := self.refusal(case):
+            clause = ("its controller reports a failure that ganger does not recognize",)
+            heed = Remedy(kind="readWarning", phrase=("remove the cause that the message names",))
+            yield refused(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
+        if to_create(case).unreadable:
+            yield Finding(
+                code="creation.notJudged",
+                status=Effect.UNKNOWN,
+                summary=("ganger cannot tell whether its Pods may be created",),
+                clauses=tuple((f"Pods of {role.name}: {why}",) for role, why in to_create(case).unreadable),
+            )

@@ -1,1 +1,4 @@
-"""Whether a queue of Kueue, Volcano or KAI lets a job go on."""
+"""Whether a queue of Kueue, Volcano or KAI lets a job go on.
+
+`../registry.py` lists the checks of this stage in their order.
+"""

@@ -1,17 +1,38 @@
-"""A gang that a Queue of KAI keeps waiting."""
+"""A gang that a Queue of KAI keeps waiting, and why KAI reclaims nothing for it."""
 
-from collections.abc import Iterator
+import dataclasses
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Phrase
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
+from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.times import LATEST, rfc3339
+from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, summed
 from ganger.domain.quota.kai import NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
-from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_QUEUE, NODE_POOL
+from ganger.domain.quota.kai_reclaim import Victim, candidates, over_share, reclaimable, sides, use_of
+from ganger.domain.quota.kai_shares import Shares, fair_shares
+from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
+from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, in_spec
+from ganger.domain.workloads.queues.kai_shares import shares_in
+from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
 from ganger.why.case.case import Case
+from ganger.why.case.job_edits import fewer_pods
 from ganger.why.case.scheduling_unit import Standing
-from ganger.why.checks.queue.gang_queues import GangQueueCheck, amount_text, queue_ref
-from ganger.why.checks.queue.kai_reclaim import Reclaim
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.queue.gang_queues import (
+    GangQueueCheck,
+    amount_text,
+    queue_ref,
+    raise_for_all,
+    raise_of,
+)
 
 
 class KaiQueueCheck(GangQueueCheck):
@@ -58,3 +79,219 @@ class KaiQueueCheck(GangQueueCheck):
 
 def _label(pool: str) -> str:
     return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
+
+
+# Why KAI evicts nothing for a gang that has no room, and the changes after which it would.
+
+
+@dataclasses.dataclass(frozen=True)
+class Reclaim:
+    """`gang` in `tree`, which are those of `case`, or what a change makes of them."""
+
+    case: Case
+    tree: GangQueues
+    gang: QueuedGang
+    is_changed: bool = False
+
+    @cached_property
+    def shares(self) -> Shares:
+        read = shares_in(self.case.state, self.case.manifests_at)
+        return fair_shares(self.tree, read.total) if self.is_changed and read.of else read
+
+    @cached_property
+    def _candidates(self) -> list[Victim]:
+        """Those with a Pod on a node that the gang can use, which has some of the scarcest that it needs."""
+        pods, room = self.case.state.pods, FreeRoom(self.case.state)
+        shapes = {pods[key].spec.shape: pods[key] for key in self.gang.needed}
+        nodes = {name for pod in shapes.values() for name in room.nodes_for(pod)}
+        useful = (each for each in candidates(self.tree, self.gang) if each.amounts.get(self._scarce))
+        return [each for each in useful if any(pods[key].node in nodes for key in each.pods)]
+
+    @cached_property
+    def _lacking(self) -> dict[str, int]:
+        """What the cluster as a whole lacks, also of claimed GPUs, which are no resource of a node."""
+        asked = summed((self.gang.step, *(each.allocated for each in self.tree.gangs.values())))
+        return {name: asked[name] - has for name, has in self.shares.total.items() if name in self.gang.step}
+
+    @cached_property
+    def _scarce(self) -> str:
+        short = [name for name, amount in self._lacking.items() if amount > 0]
+        return min(short or self.gang.step, key=scarce_first, default="")
+
+    def _fits_without(self, victims: Sequence[Victim]) -> bool:
+        freed = summed(each.amounts for each in victims)
+        if any(amount > freed.get(name, 0) for name, amount in self._lacking.items()):
+            return False
+        pods, room = self.case.state.pods, FreeRoom(self.case.state)
+        room.take((pods[key] for each in victims for key in each.pods), -1)
+        return room.places(pods[key] for key in self.gang.needed) == len(self.gang.needed)
+
+    def _enough(self, victims: Iterable[Victim]) -> list[Victim] | None:
+        """The first of `victims` that make room; None if all of them do not. Few are enough as a rule."""
+        every, most = list(victims), 1
+        while not self._fits_without(every[:most]):
+            if most >= len(every):
+                return None
+            most *= 4
+        return every[: bisect_left(range(most), True, key=lambda some: self._fits_without(every[:some]))]
+
+    def victims(self, at: int) -> list[Victim] | None:
+        """What KAI would evict `at` a time to start the gang; None if it may not evict enough."""
+        free = [each for each in self._candidates if max(each.until, self.gang.delayed_until) <= at]
+        others = () if self.shares.doubts else reclaimable(self.tree, self.shares, self.gang, free)
+        found = self._enough(others)
+        return self._enough(v for v in free if v.gang.queue == self.gang.queue) if found is None else found
+
+    def findings(self) -> list[Finding]:
+        """Where all jobs are asked about, gangs that are alike share the answer."""
+        case, gang = self.case, self.gang
+        if case.shared is None:
+            return list(self._findings())
+        shapes = tuple(case.state.pods[key].spec.shape for key in gang.needed)
+        alike = (gang.queue, gang.priority, gang.delayed_until, shapes, *gang.step.items())
+        stamp = (case.state.position, case.now)
+        return case.state.remembered((Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
+
+    def _findings(self) -> Iterator[Finding]:
+        """None if room is not the matter, or if the end of all preemptible jobs would not make it."""
+        if self._fits_without(()) or not (self.tree.problems or self._fits_without(self._candidates)):
+            return
+        if now := self.victims(self.case.now):
+            may = ("by its default rules KAI may evict ", *_jobs(now))
+            yield _unknown((*may, "; time-based fair share or its configuration may forbid that"))
+        elif later := self.victims(LATEST):
+            yield self._not_yet(later)
+        elif self.shares.doubts:
+            yield _unknown((self.shares.doubts[0],))
+        elif others := [each for each in self._candidates if each.gang.queue != self.gang.queue]:
+            yield from self._by_shares(others)
+
+    def _not_yet(self, victims: Sequence[Victim]) -> Finding:
+        clauses: list[Phrase] = []
+        if (until := self.gang.delayed_until) > self.case.now:
+            clauses.append((f"its preemptionDelay lets it evict nothing before {rfc3339(until)}",))
+        if protected := [each for each in victims if each.until > self.case.now]:
+            end = max(each.until for each in protected)
+            field = "preempt" if protected[0].gang.queue == self.gang.queue else "reclaim"
+            clauses.append((f"{field}MinRuntime protects ", *_jobs(protected), f" until {rfc3339(end)}"))
+            until = max(until, end)
+        wait = Remedy(kind="wait", phrase=(f"wait until {rfc3339(until)}",))
+        remedies = [_evicting(wait, victims)]
+        if not protected:
+            how = "remove its delay (the annotation kai.scheduler/preemption-delay), and submit it again"
+            remedies.append(_evicting(Remedy(kind="resubmit", phrase=(how,)), victims))
+        return _held("yet", clauses, remedies)
+
+    def _by_shares(self, others: Sequence[Victim]) -> Iterator[Finding]:
+        tree, gang = self.tree, self.gang
+        over = min(over_share(tree, self.shares, gang), key=lambda o: scarce_first(o.resource), default=None)
+        name = self._scarce if over is None else over.resource
+        givers = [sides(tree, gang.queue, queue)[1] for queue in sorted({v.gang.queue for v in others})]
+        use = {each.name: use_of(tree, each.name).get(name, 0) for each in givers}
+        uses = few_of(self._standing(queue, name) for queue in sorted(use, key=lambda each: -use[each]))
+        is_lent = any(use[each.name] > each.quota.get(name, use[each.name]) for each in givers)
+        if over is not None and is_lent:
+            share, total = (amount_text(name, each) for each in (over.limit, self.shares.total[name]))
+            has = f" has a fair share of {share} of {total} {name}; with this job it would use "
+            why: Phrase = (queue_ref(gang.queue), has + amount_text(name, over.used + over.asked))
+        elif not is_lent:
+            why = (f"the other Queues are within their quota of {name}",)
+        elif self._lacking.get(name, 0) > 0:
+            why = ("the fair shares let it take too little from other Queues",)
+        else:
+            return  # which victims leave room in one piece is for KAI's search to say
+        clauses = (why, uses, (f"assumed: {NO_PAST_USE}",)) if is_lent else (why,)
+        found = _held("", clauses, (*self._more_quota(), *self.smaller()) if is_lent else ())
+        yield found if is_lent else replace(found, results_from=(Stage.SCHEDULING,))
+
+    def _standing(self, queue: str, resource: str) -> Phrase:
+        figures = use_of(self.tree, queue), self.shares.of[queue]
+        used, share = (amount_text(resource, each.get(resource, 0)) for each in figures)
+        return queue_ref(queue), f" uses {used} with a share of {share}"
+
+    def _more_quota(self) -> Iterator[Remedy]:
+        """A quota that covers the gang, in as few queues from its own upwards as let it reclaim."""
+        raised: list[tuple[str, str, int]] = []
+        for queue in self.tree.chain(self.gang.queue):
+            overruns = self.tree.overruns(queue, QUOTA, queue.quota, self.gang.step)
+            raised += ((queue.name, each.resource, each.used + each.asked) for each in overruns)
+            if raised and (remedy := self.raising(QUOTA, raised)).evicts:
+                yield remedy
+                return
+
+    def raising(self, field: str, amounts: Sequence[tuple[str, str, int]]) -> Remedy:
+        """Raise the `quota` or the `limit` to `amounts`, each with its queue and resource."""
+        queues, parts = dict(self.tree.queues), []
+        for name, resource, amount in amounts:
+            queue = queues[name]
+            bounds = queue.quota if field == QUOTA else queue.limit
+            before, after = in_spec(resource, bounds[resource]), in_spec(resource, amount)
+            bounds = {**bounds, resource: amount}
+            queues[name] = queue._replace(quota=bounds) if field == QUOTA else queue._replace(limit=bounds)
+            parts.append(raise_of(KAI_QUEUE, name, ("spec", "resources", resource, field), before, after))
+        remedy = raise_for_all(parts)
+        return _evicting(remedy, self._after(dataclasses.replace(self.tree, queues=queues), self.gang) or ())
+
+    def smaller(self) -> Iterator[Remedy]:
+        """As many Pods as KAI would start, if they are alike and none runs."""
+        case, count = self.case, len(self.gang.needed)
+        group = None if case.unit is None else case.unit.group
+        if group is None or group.kind != POD_GROUP or self.gang.bound or case.shared or case.original:
+            return
+        if len({case.state.pods[key].spec.shape.requests for key in self.gang.needed}) != 1:
+            return
+        size = bisect_left(range(1, count), True, key=lambda size: self._with_only(size) is None)
+        if not size:
+            return
+
+        def lower(manifest: Manifest) -> None:
+            manifest["spec"]["schedulingPolicy"]["gang"]["minCount"] = size
+
+        edit, by = ChangeObject(POD_GROUP, group.key, lower), len(case.job.pending) - size
+        if (remedy := fewer_pods(case, by=by)) is None:  # the minimum does not follow the size
+            if (after := case.after([edit])) is None or (remedy := fewer_pods(after, by=by)) is None:
+                return
+            where = f"the annotation {KAI_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
+            phrase = (*remedy.phrase[:3], f", and {where} too, and submit it again")
+            remedy = replace(remedy, phrase=phrase, commands=())
+        yield _evicting(replace(remedy, edits=(edit, *remedy.edits)), self._with_only(size) or ())
+
+    def _with_only(self, size: int) -> list[Victim] | None:
+        gang = self.gang
+        step = {name: amount * size // len(gang.needed) for name, amount in gang.step.items()}
+        return self._after(self.tree, gang._replace(step=step, pending=step, needed=gang.needed[:size]))
+
+    def _after(self, tree: GangQueues, gang: QueuedGang) -> list[Victim] | None:
+        tree = dataclasses.replace(tree, gangs={**tree.gangs, gang.uid: gang})
+        if self.case.shared or self.case.original or kai_overruns(tree, gang):
+            return None  # no remedy is tested for all jobs at once, or on a copy
+        return Reclaim(self.case, tree, gang, is_changed=True).victims(self.case.now)
+
+
+def _evicting(remedy: Remedy, victims: Sequence[Victim]) -> Remedy:
+    """`remedy`, which is tested without the Pods that KAI evicts after it."""
+    if not (pods := tuple(key for each in victims for key in each.pods)):
+        return remedy
+    edits = (*remedy.edits, *(DeleteObject("Pod", key) for key in pods))
+    phrase = (*remedy.phrase, " (KAI then evicts ", *_jobs(victims), ")")
+    return replace(remedy, phrase=phrase, edits=edits, evicts=pods)
+
+
+def _jobs(victims: Iterable[Victim]) -> Phrase:
+    return few_of((Ref.of(job),) for job in sorted({each.gang.job for each in victims}))
+
+
+def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:
+    return Finding(
+        code=Code.QUEUE_NO_RECLAIM,
+        status=Effect.BLOCKS,
+        summary=(f"KAI may not reclaim resources for it {when}".strip(),),
+        clauses=tuple(clauses),
+        remedies=tuple(remedies),
+        is_used_by_others=True,
+    )
+
+
+def _unknown(why: Phrase) -> Finding:
+    summary = ("cannot tell whether KAI will reclaim resources for it",)
+    return Finding(code=Code.QUEUE_NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))

@@ -1,1 +1,1 @@
-"""Whether the Pods of a job get nodes."""
+"""Whether the Pods of a job get nodes. `../registry.py` lists the checks of this stage in their order."""

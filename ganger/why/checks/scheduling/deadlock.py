@@ -11,28 +11,24 @@ from typing import Final
 from msgspec import structs
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.edits import DeleteObject
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.findings.finding import Finding
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.jobs.reader import Progress, is_active
+from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import deleting
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import advice, pods_needed
-from ganger.why.checks.scheduling.autoscaler import scale_up_answers
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, waits_for_its_pods
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.common.pod_faults import pods_needed
+from ganger.why.checks.common.scale_up import scale_up_answers
 from ganger.why.checks.scheduling.placement_words import pending_of_one_role
 
-_SERVICES: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
-"""The Pods of these kinds do not wait for each other."""
 _OF_DAEMON_SET: Final = "pod-template-generation"
 """The label that a DaemonSet gives to its Pods."""
 
@@ -75,32 +71,6 @@ class Deadlock(Check):
         yield structs.replace(found, resource=resource)
 
 
-def deadlock_finding(
-    code: str,
-    job: str | Ref,
-    needs: Phrase,
-    rivals: Sequence[JobView],
-    theirs: str,
-    victims: Sequence[JobView],
-) -> Finding:
-    """Return the finding that `job` `needs` what `rivals` use, which is `theirs`. The `victims` must go."""
-    names = few_of((each.ref,) for each in rivals)
-    return Finding(
-        code=code,
-        status=Effect.BLOCKS,
-        summary=(job, " is in a deadlock with ", *names),
-        clauses=(
-            (job, *needs),
-            (*names, f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),
-            ("no job can end if its Pods wait for each other",),
-        ),
-        remedies=(
-            _deletion(victims),
-            *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
-        ),
-    )
-
-
 def _deferred(job: JobView) -> int:
     """Count the missing Pods that their controller creates only when other Pods are ready."""
     later = {name for part in job.parts if part.facts and part.facts.order for name in part.facts.order.later}
@@ -120,24 +90,6 @@ def _lacks(job: JobView) -> int:
     return min(lacking, awaited) if lacking <= len(job.pending) + _deferred(job) else lacking
 
 
-def _may_work(job: JobView) -> bool:
-    """Return True if the running Pods may do work without the others."""
-    if (facts := job.parts[0].facts if job.parts else None) is None:
-        return job.ref.kind == "StatefulSet"
-    running = sum(pod.phase == "Running" for pod in job.bound)
-    return facts.says(Progress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
-
-
-def waits_for_its_pods(job: JobView) -> bool:
-    """Return True if `job` has Pods on nodes, and nothing shows that these work or end without the others."""
-    if job.ref.kind in _SERVICES or not job.bound or _may_work(job):
-        return False
-    return not any(
-        pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)
-        for pod in job.pods
-    )
-
-
 def _is_half_started(job: JobView) -> bool:
     return waits_for_its_pods(job) and 0 < _lacks(job) <= len(_awaited(job))
 
@@ -147,7 +99,7 @@ def _half_started(state: State, case: Case) -> list[JobView]:
     first = (next(iter(state.pending_of(entity)), None) for entity in state.queue.entities.values())
     real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
     refs = {job_of(case.cluster, state, pod) for pod in real}
-    views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *_SERVICES))
+    views = (replace(case, ref=ref).job for ref in sorted(refs) if ref.kind not in ("Pod", *SERVICE_KINDS))
     return list(filter(_is_half_started, views))
 
 
@@ -216,12 +168,3 @@ def _amount(resource: str, pods: Sequence[Pod]) -> str:
     return readable(
         resource, sum(1 if resource == PODS else pod.spec.shape.requested(resource) for pod in pods)
     )
-
-
-def _deletion(victims: Sequence[JobView]) -> Remedy:
-    unread = (job for job in victims if not job.parts or job.parts[0].manifest is None)
-    remedy = deleting(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
-    then = ", and submit again when this job has ended"
-    if any(job.ref.kind == "StatefulSet" for job in victims):  # it may also be a service with lone replicas
-        then = ", if its Pods do no work without the missing ones"
-    return structs.replace(remedy, phrase=(*remedy.phrase, then), stops_no_work=True)

@@ -1,10 +1,11 @@
-"""Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last."""
+"""Faulty nodes keep a job waiting: they have refused Pods, or their conditions have tainted them."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final
 
 from ganger.domain.describing.avoided_nodes import what_refused, why_avoided
-from ganger.domain.findings.commands import kubectl
+from ganger.domain.describing.figures import CauseKind
+from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.node_names import compressed
@@ -21,8 +22,10 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import advice
-from ganger.why.checks.scheduling.empty_nodes import fits_alone
+from ganger.why.checks.common.free_room import fits_alone
+from ganger.why.checks.common.node_health import fault_of
+from ganger.why.checks.common.pod_faults import advice
+from ganger.why.checks.scheduling.evictions import is_paused
 from ganger.why.checks.scheduling.kept_off import (
     avoided_by,
     fits_in,
@@ -30,7 +33,6 @@ from ganger.why.checks.scheduling.kept_off import (
     usage_without_reservations,
 )
 from ganger.why.checks.scheduling.placement_words import its_pods
-from ganger.why.checks.scheduling.withheld_preemption import is_paused
 from ganger.why.trial.trial import Trial
 
 _AVOIDED: Final = "scheduling.nodeAvoided"
@@ -39,6 +41,8 @@ _SAID: Final = 2
 
 
 class AvoidedNodes(Check):
+    """Under the policy `gpu`: nodes have refused Pods, so the job skips these nodes or tries them last."""
+
     codes = (_AVOIDED, _REFUSES)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -173,3 +177,29 @@ def _tried_last(case: Case) -> Iterator[Finding]:
         objects=(Ref("Node", "", last.node),),
         remedies=_look_at(case, last.node, last),
     )
+
+
+class FailingNodes(Check):
+    """Taints keep the Pods from nodes, and the conditions of these nodes say why they have them."""
+
+    codes = ("scheduling.nodeFails",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if case.state.observed is None or case.forked_at is not None or case.placement is None:
+            return
+        if (cause := case.placement.cause) is None or cause.kind is not CauseKind.TAINTS:
+            return
+        for node in map(Ref.of, cause.objects):
+            if node.kind == "Node" and (found := fault_of(case, node.name)):
+                fault, said = found
+                yield Finding(
+                    code=self.codes[0],
+                    status=Effect.BLOCKS,
+                    summary=("a node that it could use is out of order",),
+                    clauses=((node, f" {fault}"),),
+                    said=said,
+                    remedies=advice(
+                        "repairNode", f"read the conditions of node {node.name}", kubectl_on("describe", node)
+                    ),
+                )
+                return

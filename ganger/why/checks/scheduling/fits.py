@@ -18,8 +18,7 @@ from ganger.why.case.dry_run import Doubt
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.why.checks.binding.kai_binder import is_with_binder
 from ganger.why.checks.check import Check
-from ganger.why.checks.program_logs import program_of, reading_program_log
-from ganger.why.checks.progress import stalled_us, unless_settled
+from ganger.why.checks.common.program_logs import program_of, reading_program_log, stalled_us, unless_settled
 from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.placement_words import its_pods
 

@@ -1,13 +1,14 @@
-"""A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
+"""A resource that is not merely busy: no node offers it, or not in the form that the Pods ask for."""
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
+from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest
-from ganger.domain.findings.finding import Finding, Remedy
+from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.readable_amounts import scarce_first
@@ -15,12 +16,15 @@ from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.queues.kai import GPUS
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.node_health import failing_provider, reading_log, running_plugin
-from ganger.why.checks.pod_faults import advice, of_its_pods
-from ganger.why.checks.scheduling.autoscaler import scale_up_answers
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.common.node_health import failing_provider, reading_log, running_plugin
+from ganger.why.checks.common.pod_faults import advice, of_its_pods
+from ganger.why.checks.common.scale_up import scale_up_answers
+from ganger.why.checks.scheduling.evictions import is_preemption_withheld
+from ganger.why.checks.scheduling.placement_words import its_pods
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods, with_other_spec
 
 _SIMILAR: Final = 0.8
@@ -32,6 +36,9 @@ _CAPACITIES: Final[WeakKeyDictionary[State, dict[str, tuple[NodeRecord, dict[str
 """By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same.
 
 The key is the current State of the cluster, which is replaced if the store goes back."""
+_ANNOTATION: Final = "gpu-memory"
+_LABEL: Final = "nvidia.com/gpu.memory"
+_MIB: Final = 2**20
 
 
 class _Lack(NamedTuple):
@@ -41,6 +48,8 @@ class _Lack(NamedTuple):
 
 
 class MissingResource(Check):
+    """A resource that is not merely busy: its devices are unhealthy, or no node has it at all."""
+
     codes = (
         "scheduling.devicesUnhealthy",
         "scheduling.devicePluginGone",
@@ -254,3 +263,121 @@ def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, in
         if position not in made:
             known[record.key] = record, capacity
     return found
+
+
+class ClassResources(Check):
+    """`ganger schedule` refuses Pods that request an extended resource which only a DeviceClass serves."""
+
+    codes = ("scheduling.resourceOfDeviceClass",)
+
+    def applies(self, case: Case) -> bool:
+        """A simulated cluster allocates such resources."""
+        state = case.state
+        return state.observed is not None and bool(state.devices.classes and state.nodes.names())
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        from ganger.domain.observing.gangs.gang_members import is_ours  # slow to import
+
+        state, asking = case.state, dict[str, set[str]]()
+        for pod in case.job.pending:
+            if is_ours(pod.spec.scheduler, state.schedules):
+                for each in state.served_by_devices(pod.spec):
+                    if each.amount:
+                        asking.setdefault(each.resource, set()).add(pod.key)
+        for resource, pods in sorted(asking.items()):
+            served = state.devices.class_for(resource)
+            if served is None or _has_device_plugin(state, resource) or is_preemption_withheld(case):
+                continue
+            instead = f"request the devices with a ResourceClaimTemplate instead of {resource}"
+            yield Finding(
+                code=self.codes[0],
+                status=Effect.BLOCKS,
+                summary=(
+                    *its_pods(case, len(pods), "requests", "request"),
+                    " a resource that ganger does not allocate",
+                ),
+                clauses=(
+                    (f"{resource} comes from DeviceClass {served.name}",),
+                    ("ganger schedule refuses such an extended resource, even if devices are free",),
+                ),
+                remedies=advice("fixTemplate", f"{instead}, or use kube-scheduler"),
+                resource=resource,
+            )
+
+
+def _has_device_plugin(state: State, resource: str) -> bool:
+    if resource.startswith(CLASS_RESOURCE_PREFIX):
+        return False
+    return any(state.nodes.facts(name).allocatable.get(resource) for name in state.nodes.names())
+
+
+class GpuMemory(Check):
+    """A Pod asks KAI for memory of one GPU, and no node has a label that shows so much.
+
+    KAI knows the memory of a GPU only from that label. Source: KAI 0.17.0, getNodeGpuMemory and its
+    predicates.
+    """
+
+    codes = ("scheduling.gpuMemory",)
+    tells_equal_jobs_apart = True
+
+    def applies(self, case: Case) -> bool:
+        if case.state.observed is None:
+            return False
+        from ganger.domain.workloads.foreign.kai import Kai  # a simulated cluster does without
+
+        return any(pod.spec.scheduler in Kai.schedulers for pod in case.job.pending)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        unplaced = next(unplaced_pods(case), None)
+        if unplaced is None or unplaced.is_ahead:
+            return
+        manifests = case.manifests_at([pod.manifest for pod in unplaced.pods])
+        asking: dict[int, list[Pod]] = {}
+        for pod in unplaced.pods:
+            annotations = manifests[pod.manifest]["metadata"].get("annotations") or {}
+            if asked := _number(annotations.get(_ANNOTATION, "")):
+                asking.setdefault(asked, []).append(pod)
+        for asked, pods in sorted(asking.items()):
+            facts = map(case.state.nodes.facts, names := FreeRoom(case.state).nodes_for(pods[0]))
+            memory = {
+                name: _mebibytes(each.labels.get(_LABEL, ""))
+                for name, each in zip(names, facts, strict=True)
+                if any(map(each.allocatable.get, GPUS))
+            }
+            if memory and max(memory.values()) < asked:
+                clauses, remedies = zip(*_lacks(memory), strict=True)
+                yield Finding(
+                    code=self.codes[0],
+                    status=unplaced.status,
+                    summary=(f"{of_its_pods(case, len(pods))} cannot get {asked} MiB of one GPU",),
+                    clauses=tuple((each,) for each in clauses),
+                    said=case.unit.reported.said if case.unit else None,
+                    remedies=remedies,
+                )
+
+
+def _lacks(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
+    if unknown := sorted(name for name, has in memory.items() if not has):
+        text = f"label {named(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"
+        yield (
+            f"KAI compares {_ANNOTATION} with the label {_LABEL}, and finds no number on {named(unknown)}",
+            advice("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL))[0],
+        )
+    if most := max(memory.values()):
+        yield (
+            f"by the label {_LABEL}, KAI counts at most {most} MiB for a GPU of a suitable node",
+            advice("lowerGpuMemory", f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs")[
+                0
+            ],
+        )
+
+
+def _mebibytes(label: str) -> int:
+    """As KAI reads it: a large number is in bytes, and the result is rounded down to hundreds."""
+    number = _number(label)
+    return (number if number < _MIB else number // _MIB) // 100 * 100
+
+
+def _number(text: str) -> int:
+    return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else 0

@@ -13,12 +13,12 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.why.case.case import Case
-from ganger.why.case.job_size import lower_where_set, minimum_source
+from ganger.why.case.job_edits import lower_where_set, minimum_source
 from ganger.why.case.kueue.stored import is_admitted, needs_no_room
 from ganger.why.case.same_cause import causes_in
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import advice
+from ganger.why.checks.common.pod_faults import advice
 from ganger.why.checks.scheduling.placement_words import creating_absent, its_pods
 
 

@@ -22,9 +22,8 @@ from ganger.domain.state.queue import Entity
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import first_equal
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.parts import going_parts
-from ganger.why.checks.scheduling.empty_nodes import never_fits
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom, never_fits
+from ganger.why.checks.common.job_parts import going_parts
 from ganger.why.checks.scheduling.kept_off import (
     UNLOGGED,
     expected,

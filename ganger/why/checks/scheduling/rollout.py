@@ -25,8 +25,8 @@ from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import loss_of
 from ganger.why.case.scheduling_unit import Standing
 from ganger.why.checks.check import Check
-from ganger.why.checks.controller.parts import metadata_of
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.common.job_parts import metadata_of
 
 
 class _Stalled(NamedTuple):
@@ -120,7 +120,7 @@ def _what_old_pods_use(stalled: _Stalled) -> str:
             return ""
         after = one.after([DeleteObject("Pod", pod.key) for pod in stalled.old])
         return "resources" if after and after.unit and after.unit.standing is Standing.FITS else ""
-    from ganger.why.checks.creation.quota_exceeded import QuotaExceeded
+    from ganger.why.checks.creation.resource_quota import QuotaExceeded
 
     if not stalled.sets or not any(QuotaExceeded().run(case)):
         return ""

@@ -19,9 +19,9 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.why.checks.awaited.node_users import with_node_users
+from ganger.why.checks.awaited.examined import with_node_users
 from ganger.why.checks.check import Check
-from ganger.why.checks.scheduling.empty_nodes import ends_one_by_one, never_fits
+from ganger.why.checks.common.free_room import ends_one_by_one, never_fits
 from ganger.why.checks.scheduling.placement_words import about_cause, cause_clauses
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import Opinion

@@ -22,9 +22,9 @@ from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.why.case.case import Case
 from ganger.why.checks.binding.kai_binder import is_with_binder
 from ganger.why.checks.check import Check
-from ganger.why.checks.node_health import is_running, reading_log
-from ganger.why.checks.pod_faults import advice
-from ganger.why.checks.program_logs import checking_program, scheduler_called
+from ganger.why.checks.common.node_health import is_running, reading_log
+from ganger.why.checks.common.pod_faults import advice
+from ganger.why.checks.common.program_logs import checking_program, scheduler_called
 from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
 from ganger.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
 

@@ -1,34 +1,35 @@
-"""The capacity that the Pods need is used by Pods which were deleted, and do not end."""
+"""Pods that were deleted and do not stop: they use what a job needs, or they are its own members."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.commands import kubectl
-from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Listed, Phrase, Ref
+from ganger.domain.findings.codes import Code
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import number_of
 from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import advice, pods_needed, unbound_pods
-from ganger.why.checks.scheduling.empty_nodes import fits_alone
-from ganger.why.checks.scheduling.free_room import FreeRoom
+from ganger.why.checks.common.free_room import FreeRoom, fits_alone
+from ganger.why.checks.common.node_health import steps_for_stuck, why_stuck
+from ganger.why.checks.common.pod_faults import LONGEST_REPLACEMENT_US, pods_needed, unbound_pods
 from ganger.why.checks.scheduling.kept_off import avoided_by
-from ganger.why.trial.overdue_pods import is_overdue
+from ganger.why.trial.setbacks import is_given_up, is_overdue
 
 _OF_NODES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
-_IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its machine is certainly shut down"
 _BACK: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
 
 
 class StuckHolders(Check):
+    """The capacity that the Pods need is used by Pods which were deleted, and do not end."""
+
     codes = ("scheduling.heldByTerminating",)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -58,29 +59,6 @@ class StuckHolders(Check):
 
 def _overdue(case: Case) -> list[Pod]:
     return [pod for pod in _leaving(case.state) if is_overdue(case.state, pod, case.now)]
-
-
-def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
-    """Which Pods have not ended, and where."""
-    nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
-    which = Listed.of(*(pod.subject for pod in pods))
-    what = f" on {named(nodes)} {number_of(count, 'has', 'have')} not ended"
-    if all(is_unreachable(state, node) for node in nodes):
-        return which, f"{what}: {number_of(len(nodes), 'the node is', 'the nodes are')} unreachable"
-    return which, f"{what} within the grace period"
-
-
-def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
-    """None is a forced deletion: the containers may still run, and use the devices."""
-    nodes = sorted({str(pod.node) for pod in pods})
-    if state.observed is None and all(pod.held_back for pod in pods):  # a simulated kubelet stops every Pod
-        phrase = ("check the finalizers of ", Listed.of(*(pod.subject for pod in pods)))
-        return (Remedy(kind="checkPod", phrase=phrase),)
-    look = f"check the kubelet and the container runtime of {named(nodes)}"
-    if all(is_unreachable(state, node) for node in nodes):
-        look = f"bring {named(nodes)} back; {_IF_SHUT_DOWN}"
-    commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
-    return advice("repairNode", look, *commands)
 
 
 @once_per_state
@@ -117,3 +95,37 @@ def _in_the_way(case: Case, stuck: list[Pod]) -> list[Pod]:
 def _tolerating_unreachable(pod: Pod) -> Pod:
     shape = replace(pod.spec.shape, tolerations=(*pod.spec.shape.tolerations, _BACK))
     return replace(pod, spec=replace(pod.spec, shape=shape))
+
+
+class StuckMembers(Check):
+    """A Pod of the job itself was deleted and does not stop, so it is a lost member."""
+
+    codes = (Code.SCHEDULING_MEMBER_STUCK,)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        state, job = case.state, case.job
+        stuck = [pod for pod in job.bound if is_given_up(state, pod)]
+        if job.missing and state.observed is not None:  # under any scheduler, its controller may wait for it
+            stuck = [pod for pod in job.bound if is_overdue(state, pod, case.now)]
+        if not stuck:
+            return
+        working = sum(pod.deletion is None for pod in job.bound)
+        wants_more = job.missing or job.pending or not job.parts
+        if not wants_more or working >= (pods_needed(job) or len(job.bound)):
+            return
+        deleted = max(pod.deletion.at for pod in stuck if pod.deletion is not None)
+        is_unreplaced = bool(job.missing) and case.now > deleted + LONGEST_REPLACEMENT_US
+        them, count = number_of(len(stuck), "it", "them"), len(stuck)
+        then = f"ganger counts {them} as lost, and does not wait for {them}"
+        if job.missing:
+            have = number_of(count, "it has", "they have")
+            then = f"its controller has not replaced {them}, and may wait until {have} ended"
+        who = "it" if case.ref.kind == "Pod" and len(job.pods) == 1 else f"{count} of its Pods"
+        yield Finding(
+            code=self.codes[0],
+            status=Effect.BLOCKS if is_unreplaced else Effect.WAITS,
+            summary=(f"{who} {number_of(count, 'is', 'are')} stuck in Terminating",),
+            clauses=(why_stuck(state, stuck), (then,)),
+            objects=tuple(Ref.of(pod.subject) for pod in stuck[:3]),
+            remedies=steps_for_stuck(state, stuck),
+        )

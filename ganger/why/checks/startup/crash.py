@@ -7,7 +7,7 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.common.pod_faults import PodFault, advice
 from ganger.why.checks.started import is_sidecar_of
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 

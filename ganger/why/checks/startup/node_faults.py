@@ -1,11 +1,13 @@
-"""The kubelet did not admit a Pod that the scheduler gave to its node, or has evicted it."""
+"""The node of a Pod is lost, or its kubelet has rejected or evicted the Pod."""
 
 from typing import Final
 
-from ganger.domain.findings.commands import kubectl
+from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.pod_faults import PodFault, advice
+from ganger.why.checks.common.node_health import fault_of, is_ready
+from ganger.why.checks.common.pod_faults import PodFault, advice
+from ganger.why.checks.started import runs_on_lost_node
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
 _DEVICES: Final = (
@@ -27,6 +29,8 @@ _MEANINGS: Final = {
 
 
 class RejectedByKubelet(StartupCheck):
+    """The kubelet did not admit a Pod that the scheduler gave to its node, or has evicted it."""
+
     codes = ("startup.rejected", "startup.evicted")
 
     def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
@@ -75,3 +79,40 @@ class RejectedByKubelet(StartupCheck):
 def _is_in_template(case: Case, node: str) -> bool:
     roles = (role for part in case.job.parts if part.facts for role in part.facts.roles)
     return any(((role.template or {}).get("spec") or {}).get("nodeName") == node for role in roles)
+
+
+class LostNode(StartupCheck):
+    """A Pod is bound to a node on which no kubelet starts it, or whose kubelet no longer reports on it."""
+
+    codes = ("startup.nodeNotReady", "startup.nodeGone")
+
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        state, node = case.state, str(stuck.pod.node)
+        was_running = runs_on_lost_node(case, stuck.pod)
+        if not was_running and (stuck.pod.phase not in ("Pending", "Unknown") or not state.node_records):
+            return None
+        happens = "ran" if was_running else "cannot start"
+        delete = kubectl_delete(stuck.ref)
+        if node not in state.node_records:
+            why = "the node is not among the Nodes of the cluster"
+            remedy = advice("delete", "delete these Pods, so that new ones get other nodes", delete)
+            return PodFault(
+                self.codes[1], f"{happens} on a node that is gone", ((why,),), remedy, names_nodes=True
+            )
+        if not was_running and is_ready(case, node):
+            return None
+        fault, said = fault_of(case, node) or ("", None)
+        why = f"the node {fault}" if fault else "the kubelet of the node is not ready, or does not answer"
+        if was_running:
+            why, said = "the kubelet of the node does not answer, so the phase Running is out of date", None
+        remedy = advice(
+            "repairNode", "repair the node, or delete these Pods", kubectl("describe", "node", node)
+        )
+        return PodFault(
+            self.codes[0],
+            f"{happens} on a node that is {'now unreachable' if was_running else 'not ready'}",
+            ((why,),),
+            remedy,
+            said,
+            names_nodes=True,
+        )

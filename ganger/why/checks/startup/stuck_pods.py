@@ -11,7 +11,7 @@ from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.pod_faults import PodFault, findings_for, pods_needed
+from ganger.why.checks.common.pod_faults import PodFault, findings_for, pods_needed
 from ganger.why.checks.started import enough_run, runs
 
 

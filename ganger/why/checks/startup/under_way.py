@@ -1,21 +1,18 @@
-"""A Pod is bound, nothing is known to be wrong with it, and it does not run yet."""
+"""A Pod is bound and does not run yet, but nothing is known to be wrong: an init container runs, say."""
 
 from typing import Final
 
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Quoted
 from ganger.domain.workloads.read_scope import is_list
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.pod_faults import PodFault, advice
-from ganger.why.checks.started import enough_are_bound
-from ganger.why.checks.startup.configuration import MissingConfiguration
+from ganger.why.checks.common.pod_faults import PodFault, advice
+from ganger.why.checks.started import enough_are_bound, is_sidecar_of
+from ganger.why.checks.startup.config_and_volumes import MissingConfiguration, VolumeNotMounted
 from ganger.why.checks.startup.crash import CrashAtStart
-from ganger.why.checks.startup.image import ImageNotPulled
-from ganger.why.checks.startup.init_waits import InitContainerRuns
-from ganger.why.checks.startup.lost_node import LostNode
-from ganger.why.checks.startup.mount import VolumeNotMounted
-from ganger.why.checks.startup.runtime import RuntimeFails
+from ganger.why.checks.startup.image_and_runtime import ImageNotPulled, RuntimeFails
+from ganger.why.checks.startup.node_faults import LostNode
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
 
 _AWAITED: Final = {
@@ -25,6 +22,30 @@ _AWAITED: Final = {
     "startup.inHook": "a postStart hook",
     "startup.creating": "containers to be created",
 }
+
+
+class InitContainerRuns(StartupCheck):
+    """An init container runs, and the containers of its Pod wait for its end. A sidecar is not that."""
+
+    codes = ("startup.initRunning",)
+
+    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        running = (each for each in stuck.containers if each.is_init and each.is_running)
+        container = next((each for each in running if not is_sidecar_of(case, stuck.pod, each)), None)
+        if container is None or stuck.pod.phase != "Pending":
+            return None
+        name = container_named(container)
+        logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
+        return PodFault(
+            self.codes[0],
+            "cannot start before an init container ends",
+            ((f"{name} still runs", ", after a restart" if container.restarts else ""),),
+            advice("readLogs", f"read in the log of {name} what it waits for", logs),
+            status=Effect.WAITS,
+            since=container.began,
+        )
+
+
 _OF_FAULTS: Final = (
     LostNode(),
     ImageNotPulled(),
@@ -37,7 +58,10 @@ _OF_FAULTS: Final = (
 
 
 class UnderWay(StartupCheck):
-    """It takes every Pod that no other check explains, so an unknown fault is never an all-clear."""
+    """A Pod is bound, nothing is known to be wrong with it, and it does not run yet.
+
+    It takes every Pod that no other check explains, so an unknown fault is never an all-clear.
+    """
 
     codes = (*_AWAITED, "startup.noStatus")
 

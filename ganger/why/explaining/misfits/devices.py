@@ -4,37 +4,43 @@ The log has only Kubernetes' text. So the attempt is repeated up to the refused 
 asked again. By then, the members before that Pod have their devices.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import compress, islice
+from typing import assert_never
 
+from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.turns import TriedPod, refused_turn
-from ganger.domain.devices.obstacles import NotSelected
-from ganger.domain.devices.unallocatable import Unallocatable
+from ganger.domain.devices import obstacles as kinds
+from ganger.domain.devices.cel.errors import SelectorCompileError
+from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.device import Device
+from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelected
+from ganger.domain.devices.resource_claims import ResourceClaimFacts
+from ganger.domain.devices.selection import selector_view
+from ganger.domain.devices.unallocatable import Unallocatable, UnservedRequest
+from ganger.domain.findings.phrase import Listed, phrase
+from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_names import compressed
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.filter import evaluate
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
 from ganger.domain.nodes.plugins.claims.pod_claims import used_claims
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
+from ganger.domain.state.objects import Group, Pod
+from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
-from ganger.why.explaining.devices.holders import devices_in_use
-from ganger.why.explaining.devices.sentences import (
-    matching,
-    needs_and_has,
-    selector_result,
-    unsuitable_devices,
-)
-from ganger.why.explaining.devices.unusable_claims import about_claim, unusable_device_claims
+from ganger.why.explaining.analysis import RootCause
 from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
 
 _COMPARED = 128
 """No more nodes with matching devices are compared to find the one which lacks least."""
 
 _MOST_REASONS = 2
+_MOST_CLAUSES = 3
 
 
 def device_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:
@@ -46,7 +52,7 @@ def device_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimO
     claimant = judged_claimant(state, pod)
     if not (claimant.entries or claimant.extended):
         return []
-    if unusable := list(unusable_device_claims(state, pod)):
+    if unusable := list(_unusable_device_claims(state, pod)):
         return unusable
     turn = refused_turn(state, entity, now, found.pods)
     if turn is None or turn.usage.claims is None:
@@ -98,12 +104,12 @@ class _DeviceRefusal:
             return
         (found,) = cause.alternatives
         failures = (
-            f"for device {device.id.name} on {node.name}, {selector_result(device, why)}"
+            f"for device {device.id.name} on {node.name}, {_selector_result(device, why)}"
             for device, why in found.obstacles
             if isinstance(why, NotSelected) and why.error and why.error in cause.error
         )
         text = next(failures, f"on {node.name}, {cause.error}")
-        yield about_claim(
+        yield _about_claim(
             self._state, cause.claim, f"(request {found.request.name}) stops the attempt: {text}"
         )
 
@@ -116,17 +122,17 @@ class _DeviceRefusal:
             where = f"only {named(compressed(nodes))}" if nodes else "no node"
             is_stored = self._state.devices.claims[claim.key].allocation is not None
             how = "is already allocated" if is_stored else "is shared with a member which was placed first"
-            yield about_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
+            yield _about_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
 
     def _unallocatable(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
         if (closest := self._closest(refused)) is None:
             return
         node, cause = closest
         for found in cause.alternatives:
-            text = f"(request {found.request.name}) {needs_and_has(found, node)}"
-            yield about_claim(self._state, cause.claim, text)
-            yield from devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
-            yield from map(ClaimObstacle, unsuitable_devices(found, node))
+            text = f"(request {found.request.name}) {_needs_and_has(found, node)}"
+            yield _about_claim(self._state, cause.claim, text)
+            yield from _devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
+            yield from map(ClaimObstacle, _unsuitable_devices(found, node))
         for pools, flaw in ((cause.incomplete_pools, "incomplete"), (cause.invalid_pools, "invalid")):
             for pool in pools:
                 yield ClaimObstacle(
@@ -138,7 +144,7 @@ class _DeviceRefusal:
         causes, with_devices = [], 0
         for node, cause in self._causes(refused):
             causes.append((node, cause))
-            with_devices += any(map(matching, cause.alternatives))
+            with_devices += any(map(_matching, cause.alternatives))
             if with_devices == _COMPARED:
                 break
         return max(causes, key=lambda each: self._closeness(each[1]), default=None)
@@ -148,9 +154,9 @@ class _DeviceRefusal:
         return max(
             (
                 cause.served,
-                matching(found) >= (found.request.count or 1),
+                _matching(found) >= (found.request.count or 1),
                 len(found.usable),
-                matching(found),
+                _matching(found),
                 any(holders(device.id) for device, _ in found.obstacles),
                 len(cause.incomplete_pools + cause.invalid_pools),
                 len(found.obstacles),
@@ -174,3 +180,181 @@ class _DeviceRefusal:
         for text, names in alike.items():
             has = number_of(len(names), "has the devices, but", "have the devices, but each")
             yield ClaimObstacle(f"{named(compressed(sorted(names)))} {has} {text}", (f"Node/{min(names)}",))
+
+
+# Which Pods hold the devices that a request could use.
+
+
+def _devices_in_use(
+    state: State, cycle: DeviceCycle, pod: Pod, found: UnservedRequest, node: str
+) -> Iterator[ClaimObstacle]:
+    """What has the devices of `node`: other Pods, members which were placed in `cycle`, or `pod` itself."""
+    held: list[list[str]] = []
+    members = own = 0
+    for device, why in found.obstacles:
+        claims = [holder.claim for holder in state.devices.usage.holders(device.id)]
+        if claims and isinstance(why, DeviceInUse | CapacityShort):
+            held.append(claims)
+        elif isinstance(why, DeviceInUse):
+            taken = any(key in cycle.claims and cycle.claims[key].allocation for key in why.claims)
+            members, own = members + taken, own + (not taken)
+    if held:
+        keys = sorted({key for claims in held for key in claims})
+        yield from _held(state, pod, keys, f"{so_many(len(held), 'device')} on {node}")
+    for count, users in ((members, "other members"), (own, "its other requests")):
+        if count:
+            yield ClaimObstacle(f"{users} need {so_many(count, 'device')} on {node}")
+
+
+def _held(state: State, pod: Pod, claims: Iterable[str], devices: str) -> Iterator[ClaimObstacle]:
+    priorities: dict[str, int | None] = {}
+    for key in claims:
+        users: dict[str, int | None] = {
+            user.subject: user.spec.priority if isinstance(user, Pod) else user.priority
+            for user in _consumers(state, state.devices.claims[key])
+        }
+        priorities.update(users or {f"ResourceClaim/{key}": None})
+    verb = number_of(len(priorities), "uses", "use")
+    yield ClaimObstacle((Listed.of(*priorities), f" {verb} {devices}"), tuple(priorities))
+    if lower := [user for user, each in priorities.items() if each is not None and each < pod.spec.priority]:
+        have = f" {number_of(len(lower), 'has', 'have')} a lower priority"
+        yield ClaimObstacle((Listed.of(*lower), have, ", but Kubernetes does not evict Pods for devices"))
+
+
+def _consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]:
+    for consumer in claim.reserved_for:
+        key = f"{claim.key.partition('/')[0]}/{consumer.name}"
+        if consumer.resource == POD.plural and key in state.pods:
+            yield state.pods[key]
+        elif consumer.resource == POD_GROUP.plural and key in state.groups:
+            yield state.groups[key]
+
+
+# What a request finds among the devices of one node, as clauses of a sentence.
+
+
+def _matching(found: UnservedRequest) -> int:
+    """How many devices of the node the selectors accept, free or not."""
+    return len(found.usable) + sum(not isinstance(why, kinds.NotSelected) for _, why in found.obstacles)
+
+
+def _needs_and_has(found: UnservedRequest, node: str) -> str:
+    request, count = found.request, _matching(found)
+    asked = "all matching devices" if request.count is None else so_many(request.count, "device")
+    needs = f"needs {asked} of DeviceClass {request.device_class}"
+    if not count:
+        return f"{needs}, and {node} has no matching device"
+    only_held = all(isinstance(why, kinds.NotSelected | kinds.DeviceInUse) for _, why in found.obstacles)
+    return f"{needs}, and {node} has {len(found.usable)} of {count} {'free' if only_held else 'usable'}"
+
+
+def _unsuitable_devices(found: UnservedRequest, node: str) -> Iterator[str]:
+    """Why devices do not serve the request, apart from those which are in use.
+
+    Devices of other classes are named only if the node has no others.
+    """
+    of_class = [
+        (device, why)
+        for device, why in found.obstacles
+        if not (isinstance(why, kinds.NotSelected) and why.device_class)
+    ]
+    alike: dict[str, list[str]] = {}
+    for device, why in of_class if of_class or found.usable else found.obstacles:
+        if text := _obstacle(device, why):
+            alike.setdefault(text, []).append(device.id.name)
+    for text, names in list(alike.items())[:_MOST_CLAUSES]:
+        yield f"for {number_of(len(names), 'device', 'devices')} {named(names)} on {node}, {text}"
+
+
+def _obstacle(device: Device, why: kinds.DeviceObstacle) -> str | None:
+    match why:
+        case kinds.DeviceInUse():
+            return None
+        case kinds.NotSelected():
+            return _selector_result(device, why)
+        case kinds.CapacityShort():
+            has = "missing" if why.free is None else f"{why.free} free"
+            return f"capacity {why.capacity} is too small: {why.needed} needed, {has}"
+        case kinds.ShareNotAllowed():
+            return f"the requestPolicy does not allow so much of capacity {why.capacity}"
+        case kinds.CounterShort():
+            return f"too little is left of the shared counter {why.counter} of {why.counter_set}"
+        case kinds.DeviceTainted():
+            source = f"DeviceTaintRule {why.rule}" if why.rule else "the driver"
+            return f"the taint {why.taint.key}:{why.taint.effect} of {source} is not tolerated"
+        case kinds.ConstraintBroken():
+            rule = "distinctAttribute" if why.constraint.distinct else "matchAttribute"
+            return f"{rule} is not met: attribute {why.constraint.attribute} is {why.value or 'missing'}"
+        case unknown:
+            assert_never(unknown)
+
+
+def _selector_result(device: Device, why: kinds.NotSelected) -> str:
+    """The part of the selector which decides, and the values of `device` that it reads."""
+    owner = f" of DeviceClass {why.device_class}" if why.device_class else ""
+    try:
+        mismatch = compile_selector(why.expression).mismatch(selector_view(device))
+    except SelectorCompileError:  # only in an observed cluster, whose objects skip admission
+        return f"selector #{why.index}{owner} does not compile"
+    assert mismatch is not None, "the selector has not accepted the device"
+    result = "is false" if mismatch.error is None else f"fails ({mismatch.error})"
+    text = f"the selector `{' '.join(mismatch.part.split())}`{owner} {result}"
+    return f"{text}: {named(dict.fromkeys(map(str, mismatch.reads)))}" if mismatch.reads else text
+
+
+# ResourceClaims which keep a Pod off all nodes: they are missing, or their DeviceClass is.
+
+
+def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
+    """The first Pod of `entity` with a missing claim; None unless that keeps `entity` out of the queue."""
+    if entity.gate is None or entity.gate.plugin != DynamicResources.name:
+        return None
+    for pod in state.pending_of(entity):
+        for found in _missing_claims(state, pod):
+            groups = () if pod.group is None else state.forest.chain(POD_GROUP.name, pod.group).groups
+            return RootCause(
+                kind=CauseKind.RESOURCE_CLAIMS,
+                path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
+                clauses=(phrase("" if entity.is_pod else f"{pod.name} cannot be tried: ", found.text),),
+                objects=found.objects,
+                absent=found.absent,
+                pods=(pod.name,),
+            )
+    return None
+
+
+def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+    claimant = judged_claimant(state, pod)
+    names = claimant.claim_names()
+    for entry in claimant.entries:
+        if name := names.get(entry.name):
+            if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
+                yield _absent(f"ResourceClaim {name}", pod)
+            elif claim.deleting:
+                yield _about_claim(state, claim.key, "is being deleted")
+        elif entry.name not in names and f"{pod.namespace}/{entry.template}" not in state.devices.templates:
+            yield _absent(f"ResourceClaimTemplate {entry.template}", pod)
+
+
+def _absent(name: str, pod: Pod) -> ClaimObstacle:
+    return ClaimObstacle(f"{name} does not exist in namespace {pod.namespace}", absent=(name,))
+
+
+def _unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
+    yield from _missing_claims(state, pod)
+    for name in filter(None, judged_claimant(state, pod).claim_names().values()):
+        claim = state.devices.claims.get(f"{pod.namespace}/{name}")
+        if claim is None or claim.allocation is not None:
+            continue
+        for request in (one for alternatives in claim.spec.requests for one in alternatives):
+            if request.device_class not in state.devices.classes:
+                absent = f"DeviceClass {request.device_class}"
+                text = f"(request {request.name}) needs {absent}, which does not exist"
+                yield _about_claim(state, claim.key, text)._replace(absent=(absent,))
+
+
+def _about_claim(state: State, key: str, text: str) -> ClaimObstacle:
+    """A sentence that begins with a claim. The one for extended resources exists only after a decision."""
+    if key not in state.devices.claims:
+        return ClaimObstacle(f"the claim for its extended resources {text}")
+    return ClaimObstacle(f"ResourceClaim {key.partition('/')[2]} {text}", (f"ResourceClaim/{key}",))

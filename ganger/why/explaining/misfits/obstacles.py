@@ -11,8 +11,8 @@ from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.state.state import State
-from ganger.why.explaining.devices.obstacles import device_obstacles
-from ganger.why.explaining.volumes.obstacles import volume_obstacles
+from ganger.why.explaining.misfits.devices import device_obstacles
+from ganger.why.explaining.misfits.volumes import volume_obstacles
 
 
 def obstacles(state: State, found: ShapeFinding, now: int) -> tuple[Phrase, ...]:

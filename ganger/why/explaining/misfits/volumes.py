@@ -1,21 +1,91 @@
 """The sentences about volumes for Pods that fit on no node."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
+import numpy as np
+
+from ganger.domain.errors import PluginError
+from ganger.domain.findings.phrase import Listed, Private, Ref, phrase
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import Term, term_text
+from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_first
+from ganger.domain.kube.resources import MEMORY
+from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeReason, ShapeFinding
+from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     NodeVolumeLimits,
+    attached,
+    lacks_driver,
+    left_attached,
+    over_limit,
 )
 from ganger.domain.nodes.plugins.claims.volume_binding import NO_STORAGE, NO_VOLUME, OUT_OF_REACH
-from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE
+from ganger.domain.nodes.plugins.claims.volume_reach import reaching_all, reaching_any
+from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE, disk_conflicts
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
+from ganger.domain.nodes.plugins.registry import NODE_FILTERS
+from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant
+from ganger.domain.state.unread_claims import judged_claimant, never_read
+from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts
+from ganger.domain.volumes.matching import available_volumes, flaw_of
+from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.volumes.objects import VolumeObjects
+from ganger.domain.volumes.supply import (
+    UnservedClaim,
+    VolumeLack,
+    capacities_on,
+    delayed_claim,
+    serving_order,
+    supply,
+)
+from ganger.domain.volumes.topology import in_zones, reaches, zones_of
 from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
-from ganger.why.explaining.volumes.in_use import claims_in_use, disks_in_use, limits_reached
-from ganger.why.explaining.volumes.places import out_of_reach
-from ganger.why.explaining.volumes.refused_pod import PodWithVolumes
-from ganger.why.explaining.volumes.unbound import unserved_claims, unusable_claims
+from ganger.why.explaining.misfits.nearly_suitable import Suitability
+
+_PLACES = {"zone": "in zone", "region": "in region", "hostname": "on node"}
+"""By the end of the key of a label, since drivers have keys of their own."""
+
+
+class PodWithVolumes(NamedTuple):
+    """A Pod which waits in `state`. There, no member of its refused group has a node or a chosen volume."""
+
+    state: State
+    pod: Pod
+    needs: VolumeNeeds
+    now: int
+
+    @property
+    def claims(self) -> list[VolumeClaimFacts]:
+        """Those of its claims that exist."""
+        return list(filter(None, map(self.state.volumes.claims.get, self.needs.claim_keys(self.pod.key))))
+
+    def other_members(self) -> list[Pod]:
+        """The Pods that are tried together with it."""
+        entity = self.state.entity_of(self.pod)
+        return (
+            [] if entity is None else [each for each in self.state.pending_of(entity) if each is not self.pod]
+        )
+
+    def members_using(self, claim: VolumeClaimFacts) -> list[Pod]:
+        others = self.other_members()
+        return [
+            each
+            for each in others
+            if each.spec.volumes and claim.key in each.spec.volumes.claim_keys(each.key)
+        ]
+
+
+def about(claim: VolumeClaimFacts, text: str, *more: str) -> ClaimObstacle:
+    """A sentence that begins with `claim` and goes on with `text`."""
+    return ClaimObstacle(f"PersistentVolumeClaim {claim.name} {text}", (_subject_of(claim), *more))
+
+
+def _subject_of(claim: VolumeClaimFacts) -> str:
+    return f"PersistentVolumeClaim/{claim.key}"
 
 
 def volume_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:
@@ -29,10 +99,10 @@ def volume_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimO
         return []
     waiting = PodWithVolumes(state, pod, needs, now)
     if not found.nodes:
-        return list(unusable_claims(waiting))
+        return list(_unusable_claims(waiting))
     said = [each for reason in found.nodes for each in _on_example_node(waiting, reason)]
     if any(reason.reason in (OUT_OF_REACH, OTHER_ZONE, NO_VOLUME) for reason in found.nodes):
-        said += out_of_reach(waiting)
+        said += _out_of_reach(waiting)
     return list(dict.fromkeys(said))
 
 
@@ -41,9 +111,297 @@ def _on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[Cl
     if node is None:
         return ()
     if reason.reason == CLAIM_IN_USE:
-        return claims_in_use(waiting)
+        return _claims_in_use(waiting)
     if reason.reason == DISK_IN_USE:
-        return disks_in_use(waiting, node)
+        return _disks_in_use(waiting, node)
     if reason.reason in (NO_VOLUME, NO_STORAGE):
-        return unserved_claims(waiting, waiting.state.nodes.facts(node))
-    return limits_reached(waiting, node) if reason.filter == NodeVolumeLimits.name else ()
+        return _unserved_claims(waiting, waiting.state.nodes.facts(node))
+    return _limits_reached(waiting, node) if reason.filter == NodeVolumeLimits.name else ()
+
+
+# Which other Pods use what the volumes of a Pod need: a claim, a disk, or the attachments of a node.
+
+
+def _claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
+    state = waiting.state
+    for claim in (each for each in waiting.claims if each.is_for_one_pod):
+        if users := state.claims.cluster.users.get(claim.key):
+            user = state.pods[min(users)]
+            yield about(
+                claim, f"is ReadWriteOncePod, and Pod {user.key} on {user.node} uses it", user.subject
+            )
+            if waiting.pod.group is not None and user.spec.priority < waiting.pod.spec.priority:
+                yield ClaimObstacle("Kubernetes does not evict a Pod to free such a claim for a group")
+        elif members := waiting.members_using(claim):
+            yield about(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
+
+
+def _disks_in_use(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
+    there = waiting.state.claims.cluster.pods_on.get(node, {})
+    members = {each.key: each.spec.volumes for each in waiting.other_members() if each.spec.volumes}
+    if conflicts := disk_conflicts(waiting.needs.disks, there) or disk_conflicts(
+        waiting.needs.disks, members
+    ):
+        disk, user = min(conflicts)
+        other = f"Pod/{user}"
+        yield ClaimObstacle(
+            ("it cannot share a node with ", Listed.of(other), f": both use {disk}"), (other,)
+        )
+
+
+def _limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
+    objects, subjects = waiting.state.volumes, (f"CSINode/{node}",)
+    own = attached(objects, {waiting.pod.key: waiting.needs})
+    for volume, claim in own.items():
+        if lacks_driver(objects, node, volume.driver):
+            yield about(
+                objects.claims[claim], f"needs the CSI driver {volume.driver}, which {node} lacks", *subjects
+            )
+            return
+    there, limits = (
+        attached(objects, waiting.state.claims.cluster.pods_on.get(node, {})),
+        objects.limits_on(node),
+    )
+    new = [each.driver for each in own if each not in there and limits.get(each.driver) is not None]
+    left = left_attached(objects, node, there)
+    there |= left
+    full = over_limit(limits, there, new)
+    if full or (new and waiting.other_members()):
+        driver = full or new[0]
+        used = sum(volume.driver == driver for volume in there)
+        limit = f"{node} can attach {so_many(limits[driver] or 0, 'volume')} of {driver} and has {used}"
+        needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
+        yield ClaimObstacle(f"{limit}, {needs}", subjects)
+        if names := [name for volume, name in left.items() if volume.driver == driver]:
+            unused = tuple(f"VolumeAttachment/{name}" for name in names)
+            which = Private(Ref.of(unused[0]), f": {named(names)}", "")
+            yield ClaimObstacle(
+                (f"no Pod on {node} uses {len(names)} of its VolumeAttachments", which), unused
+            )
+
+
+# Where the volumes of a Pod are, and why the Pod does not fit there.
+
+
+class _VolumePlace(NamedTuple):
+    """A claim allows only `nodes`. `text` says so, and ends with the place."""
+
+    nodes: Mask
+    text: str
+    objects: tuple[str, ...]
+
+
+def _out_of_reach(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
+    """A sentence about the claims which allow only some nodes, if it has such claims."""
+    columns = waiting.state.nodes.for_cycle().columns
+    found = (place for claim in waiting.claims for place in _places(waiting.state.volumes, claim, columns))
+    places = sorted((place for place in found if not place.nodes.all()), key=lambda place: place.nodes.sum())
+    if not places:
+        return
+    first, nodes = places[0], places[0].nodes
+    for other in places[1:]:
+        if nodes.any() and not (nodes := nodes & other.nodes).any():
+            text = f"no node reaches all its volumes: {first.text}, {other.text}"
+            yield ClaimObstacle(text, first.objects + other.objects)
+            return
+    there = _obstacle_there(waiting, columns, nodes)
+    yield there._replace(text=phrase(first.text, there.text), objects=first.objects + there.objects)
+
+
+def _places(objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumns) -> Iterator[_VolumePlace]:
+    own, storage_class = f"PersistentVolumeClaim {claim.name}", objects.class_of(claim)
+    if (volume := objects.volume_of(claim)) is not None:
+        text, subjects = (
+            f"its disk ({own}, volume {volume.name}) is",
+            (_subject_of(claim), f"PersistentVolume/{volume.name}"),
+        )
+        if volume.affinity is not None:
+            yield _VolumePlace(
+                reaching_all([volume.affinity], columns), f"{text} {_where(volume.affinity)}", subjects
+            )
+        for zone in zones_of(volume):
+            nodes = np.array([in_zones([zone], node.labels) for node in columns.facts], dtype=np.bool_)
+            yield _VolumePlace(nodes, f"{text} {_where([Term((zone,), ())])}", subjects)
+    elif (node := claim.selected_node) is not None:
+        text = f"the annotation {SELECTED_NODE} of {own} allows only node {node}"
+        yield _VolumePlace(columns.mask([node]), text, (_subject_of(claim),))
+    elif storage_class is not None:
+        affinities = [each.affinity for each in available_volumes(objects, claim.request)]
+        affinities += [storage_class.allowed_topologies] if storage_class.provisions else []
+        if terms := [term for affinity in affinities for term in affinity or ()]:
+            text = f"{own} can get a volume of StorageClass {storage_class.name} only {_where(terms)}"
+            yield _VolumePlace(
+                reaching_any(affinities, columns),
+                text,
+                (_subject_of(claim), f"StorageClass/{storage_class.name}"),
+            )
+
+
+def _where(terms: Sequence[Term]) -> str:
+    """`in zone a`, `on node n1`, or the terms as they are."""
+    required = [each for term in terms for each in term.labels]
+    if (
+        len(required) == len(terms)
+        and len({(each.key, each.operator) for each in required}) == 1
+        and required[0].operator == "In"
+    ):
+        values = sorted({value for each in required for value in each.values})
+        if word := _PLACES.get(required[0].key.rpartition("/")[2]):
+            return f"{number_of(len(values), word, f'{word}s')} {named(values)}"
+    return f"on nodes with {named(dict.fromkeys(map(term_text, terms)))}"
+
+
+def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
+    """The end of the sentence: what keeps the Pod off `nodes`. Empty if they have room for it."""
+    if not nodes.any():
+        return ClaimObstacle(", and the cluster has no such node")
+    try:
+        suitable = Suitability(waiting.state, waiting.pod, waiting.now)
+    except PluginError:  # a log can be read without the plugins that decided
+        return ClaimObstacle("")
+    shape, allowed = waiting.pod.spec.shape, nodes & suitable.allowed
+    if not allowed.any():
+        node = columns.facts[int(nodes.argmax())]
+        said = next(
+            filter(None, (each.obstacle(node, shape) for each in NODE_FILTERS)), "is refused by a plugin"
+        )
+        start = "but" if nodes.sum() == 1 else "where it may use no node:"
+        return ClaimObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
+    return _shortage(waiting, suitable, nodes)
+
+
+def _shortage(waiting: PodWithVolumes, suitable: Suitability, nodes: Mask) -> ClaimObstacle:
+    allowed, pod = nodes & suitable.allowed, waiting.pod
+    no_node = "no node" if (allowed == nodes).all() else "no node that it may use"
+    for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: scarce_first(request[0])):
+        if suitable.free(resource)[allowed].max() < int(asked):
+            wanted = readable(resource, asked)
+            return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
+    room = int(suitable.places[allowed].sum())
+    if not room:
+        return ClaimObstacle(f", where {no_node} has room for all that it requests")
+    if room <= len(waiting.other_members()):
+        return ClaimObstacle(f", where there is room for only {so_many(room, 'such Pod')}")
+    return ClaimObstacle("")
+
+
+# Why a claim cannot be used, or gets no volume.
+
+
+def _unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
+    """The claims for which the Pod is refused before any node is looked at."""
+    objects, pod = waiting.state.volumes, waiting.pod
+    for use in waiting.needs.claims:
+        key = use.key_for(pod.key)
+        if (claim := objects.claims.get(key)) is None:
+            missing = (
+                f"was not created yet for its ephemeral volume {use.name}"
+                if use.ephemeral
+                else f"does not exist in namespace {pod.namespace}"
+            )
+            name = f"PersistentVolumeClaim {key.partition('/')[2]}"
+            absent = () if use.ephemeral else (name,)
+            yield ClaimObstacle(f"{name} {missing}", (f"PersistentVolumeClaim/{key}",), absent=absent)
+        elif claim.phase == "Lost" or (claim.is_bound and objects.volume_of(claim) is None):
+            yield about(claim, f"has lost its volume {claim.volume}")
+        elif claim.deleting:
+            yield about(claim, "is being deleted")
+        elif use.ephemeral and claim.owner_uid != pod.uid:
+            yield about(
+                claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
+            )
+        elif not claim.is_bound and not objects.is_delayed(claim):
+            yield about(claim, f"is not bound: {_why_unbound(objects, claim)}")
+
+
+def binding_of(state: State, claim: VolumeClaimFacts) -> str:
+    """Whether `claim` is bound, or why not. The text follows its name."""
+    if claim.is_bound:
+        return f"{'has lost its' if claim.phase == 'Lost' else 'is bound to'} volume {claim.volume}"
+    if state.volumes.is_delayed(claim) and claim.selected_node is None:
+        return "is not bound: it waits until a node is chosen for a Pod which uses it"
+    if state.observed is not None and never_read(state, STORAGE_CLASS, PERSISTENT_VOLUME):
+        return "is not bound"
+    return f"is not bound: {_why_unbound(state.volumes, claim)}"
+
+
+def _why_unbound(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
+    if claim.volume is not None:
+        return f"its volume {claim.volume} {_state_of(objects.volume_of(claim), claim)}"
+    storage_class = objects.class_of(claim)
+    if storage_class is None and claim.request.storage_class:
+        return f"its StorageClass {claim.request.storage_class} does not exist"
+    if storage_class is not None and storage_class.provisions:
+        return f"{storage_class.provisioner} (StorageClass {storage_class.name}) has created no volume"
+    return _no_match(objects, claim)
+
+
+def _state_of(volume: VolumeFacts | None, claim: VolumeClaimFacts) -> str:
+    if volume is None:
+        return "does not exist"
+    if volume.phase in ("Released", "Failed"):
+        return f"is {volume.phase}"
+    if volume.claim is not None and not volume.names(claim):
+        return "belongs to another claim"
+    return flaw_of(volume, claim.request) or "waits for the PV controller"
+
+
+def _no_match(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
+    """What is wrong with each volume of the class of `claim`, those without a claim first.
+
+    Those of other namespaces are only counted, since the name of a volume often tells of its claim.
+    """
+    name = claim.request.storage_class
+    start = f"StorageClass {name} creates no volumes" if name else "it has no StorageClass"
+    volumes = [volume for volume in objects.volumes.values() if volume.storage_class == name]
+    volumes.sort(key=lambda volume: (volume.claim is not None, volume.name))
+    namespace = claim.key.partition("/")[0]
+    near = [each for each in volumes if each.claim is None or each.claim.startswith(f"{namespace}/")]
+    flaws = [named(f"{volume.name} {_state_of(volume, claim)}" for volume in near)] if near else []
+    if others := len(volumes) - len(near):
+        flaws.append(f"other namespaces have claimed {so_many(others, 'volume')}")
+    return f"{start}, and no volume matches" + (f" ({'; '.join(flaws)})" if flaws else "")
+
+
+def _unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[ClaimObstacle]:
+    """Why a claim that waits for its first consumer gets no volume on `node`, unless they are elsewhere."""
+    objects = waiting.state.volumes
+    claims = sorted(
+        filter(objects.is_delayed, waiting.claims), key=lambda one: serving_order(delayed_claim(objects, one))
+    )
+    found = supply(objects, [delayed_claim(objects, claim) for claim in claims], node)
+    if not isinstance(found, UnservedClaim):
+        yield from _taken_by_members(waiting, claims)
+        return
+    claim = claims[found.number]
+    if found.lack is VolumeLack.CAPACITY:
+        yield about(claim, _too_little_storage(objects, claim, node))
+    elif found.lack is VolumeLack.PROVISIONER:
+        free = available_volumes(objects, claim.request)
+        if not free:
+            yield about(claim, f"gets no volume: {_no_match(objects, claim)}")
+        elif any(reaches(volume.affinity, node.labels) for volume in free):
+            yield about(claim, f"gets no volume on {node.name}: other claims of the Pod take all that match")
+
+
+def _too_little_storage(objects: VolumeObjects, claim: VolumeClaimFacts, node: NodeFacts) -> str:
+    name = claim.request.storage_class
+    sizes = [each.largest_volume for each in capacities_on(objects, name, node)]
+    asked, largest = readable_pair(MEMORY, claim.request.size, max(sizes, default=0))
+    has = f"has room for {largest}" if sizes else "has no CSIStorageCapacity"
+    return f"requests {asked}, but StorageClass {name} {has} on {node.name}"
+
+
+def _taken_by_members(waiting: PodWithVolumes, claims: Sequence[VolumeClaimFacts]) -> Iterator[ClaimObstacle]:
+    """The Pod alone would get its volumes. So what was chosen for earlier members is in the way."""
+    for claim in claims if waiting.other_members() else ():
+        free = available_volumes(waiting.state.volumes, claim.request)
+        if sharing := waiting.members_using(claim):
+            place = "reach the volume" if free else "fit on the node"
+            yield about(
+                claim,
+                f"has no volume yet, so all {len(sharing) + 1} members with it must {place} of the first one",
+            )
+        elif free:
+            there = f"{so_many(len(free), 'free volume')} ({named(volume.name for volume in free)})"
+            yield about(claim, f"matches only {there}, which other members need, too")

@@ -21,7 +21,7 @@ from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.gpu.avoided_nodes import skipped_by
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.why.explaining.devices.obstacles import device_obstacles
+from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.nearly_suitable import (
     NearNode,
     Suitability,
@@ -30,7 +30,7 @@ from ganger.why.explaining.misfits.nearly_suitable import (
     waiting_pod,
 )
 from ganger.why.explaining.misfits.obstacles import of_filter
-from ganger.why.explaining.volumes.obstacles import volume_obstacles
+from ganger.why.explaining.misfits.volumes import volume_obstacles
 
 _SAID = 2
 """How many reasons are given if no node is nearly suitable."""

@@ -1,1 +1,1 @@
-"""Shows that a placement exists, or that none does."""
+"""Shows that a placement exists, or that none does. Start with `feasibility.py`."""

@@ -1,24 +1,27 @@
-"""No flavor of its queue has the quota: which limit binds, which jobs use the quota, and why they keep it."""
+"""A ClusterQueue has too little quota for a Workload, or does not cover one of its resources."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Phrase, joined
+from ganger.domain.findings.phrase import Phrase, Ref, joined
 from ganger.domain.kube.ages import for_so_long
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.readable_amounts import readable, round_quota, scarce_first
+from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, total_request
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.kueue_users import with_quota_users
+from ganger.why.checks.awaited.examined import MOST_EXAMINED, examined
+from ganger.why.checks.awaited.standstill import examines_others
 from ganger.why.checks.check import Check
-from ganger.why.checks.queue.kueue.changes import raising
+from ganger.why.checks.queue.kueue.changes import other_queues, raising, regrouped, resource_groups
 from ganger.why.checks.queue.kueue.finding import kueue_finding
 from ganger.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
 
@@ -33,6 +36,8 @@ _UNWANTED: Final = ("nodeSelector", "nodeAffinity")
 
 
 class QueueLimitsCheck(Check):
+    """No flavor of its queue has the quota: which limit binds, which jobs use it, and why they keep it."""
+
     codes = (Code.QUEUE_QUOTA_EXCEEDED, Code.QUEUE_NO_FLAVOR)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -74,7 +79,7 @@ class QueueLimitsCheck(Check):
         # An earlier pod set may take another flavor, and a smaller count may do, once other jobs have ended.
         is_plain = len(queued.workload.pod_sets) == 1 and not queued.workload.pod_sets[0].min_count
         never = is_plain and bool(short_flavors) and not found_short.is_used_by_others
-        yield with_quota_users(queued, queue, replace(found_short, never=never))
+        yield _with_quota_users(queued, queue, replace(found_short, never=never))
 
 
 def _has_lent(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
@@ -287,3 +292,75 @@ def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> P
             return ("to preempt all that it may would not free enough",)
         case _:
             return ()
+
+
+class QueueCoverageCheck(Check):
+    """A Workload requests a resource for which its ClusterQueue has no quota at all."""
+
+    codes = ("queue.resourceNotCovered",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        queued = queued_workload(case)
+        if queued is None or (queue := queued.queue) is None or not (names := queued.admission.uncovered):
+            return
+        needs = {name: round_quota(name, total_request(queued.workload.pod_sets, name)) for name in names}
+        clauses: list[Phrase] = [
+            (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
+        ]
+        clauses += _defaults(case, names)
+        remedies = list(other_queues(queued))
+        if groups := resource_groups(queued, queue.node):
+            groups[0]["coveredResources"] += names
+            for flavor in groups[0]["flavors"]:
+                flavor["resources"] += (
+                    {"name": name, "nominalQuota": quantity_of(name, needs[name])} for name in names
+                )
+            amounts = " and ".join(f"{readable(name, amount)} {name}" for name, amount in needs.items())
+            phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
+            remedies.append(regrouped("coverResource", phrase, queue.node, groups))
+        yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
+
+
+def _defaults(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
+    for manifest in case.objects(LIMIT_RANGE):
+        limits = (manifest.get("spec") or {}).get("limits") or ()
+        given = {
+            name
+            for each in limits
+            for field in ("default", "defaultRequest")
+            for name in each.get(field) or ()
+        }
+        if added := sorted(given.intersection(names)):
+            ref = Ref(LIMIT_RANGE.kind.name, case.ref.namespace, manifest["metadata"]["name"])
+            yield ref, f" gives each container a default request for {', '.join(added)}"
+
+
+def _with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
+    """`finding`, by which `queue` lacks quota, with the jobs that keep this quota in vain."""
+    if not (examines_others(queued.case) and finding.is_used_by_others):
+        return finding
+    tree, flavors = queued.tree, list(filter(None, map(shortages, queued.failed_grades)))
+    lacking = [each for short in flavors for each in short]
+    holders = {holder.key: holder for each in lacking for holder in queued.holders(each)}
+    for each in lacking:  # a queue that does not borrow can lend more once its own jobs end
+        for other in tree.queues(each.limit.node) if each.limit else ():
+            holders |= {holder.key: holder for holder in tree.holders(other, each.pair)}
+    jobs = {
+        key: queued.job_of(key) if index < MOST_EXAMINED else Ref.of(f"Workload/{key}")
+        for index, key in enumerate(holders)
+        if key not in (queued.workload.key, queued.workload.replaces)
+    }
+
+    def is_enough(ended: Collection[Ref]) -> bool:
+        refs = set(ended)
+        gone = [holders[key] for key, job in jobs.items() if job in refs]
+        for holder in gone:
+            tree.remove(holder)
+        fits = any(
+            all(tree.free(queue.node, each.pair) >= each.request for each in short) for short in flavors
+        )
+        for holder in gone:
+            tree.add(holder)
+        return fits
+
+    return examined(queued.case, finding, list(dict.fromkeys(jobs.values())), is_enough)

@@ -133,7 +133,7 @@ def _other_flavor(
 
 
 def _fewer_pods(queued: QueuedWorkload, short: Sequence[Sequence[ResourceGrade]]) -> Iterator[Remedy]:
-    from ganger.why.case.job_size import fewer_pods
+    from ganger.why.case.job_edits import fewer_pods
 
     if queued.top is None or len(sets := queued.workload.pod_sets) != 1 or not short:
         return

@@ -55,7 +55,7 @@ def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
         return None  # an autoscaler may add nodes once the job has quota
     if not level and out.union(rooms) != set(names):
         return None  # a flavor without a topology may take them
-    from ganger.why.case.job_size import fewer_pods
+    from ganger.why.case.job_edits import fewer_pods
     from ganger.why.checks.queue.kueue.closed_nodes import about_closed_nodes
 
     where = f"the largest {level}" if level else f"flavor {flavor}"

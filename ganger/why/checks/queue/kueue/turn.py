@@ -1,12 +1,15 @@
-"""A Workload waits because of another one that waits: the head of a StrictFIFO queue."""
+"""A Workload waits for its turn: behind another Workload, or for admission checks, victims or Kueue."""
 
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Phrase
+from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.awaited.ending_jobs import turn_comes
 from ganger.why.checks.awaited.examined import behind
 from ganger.why.checks.check import Check
@@ -17,6 +20,8 @@ _NAMED = 3
 
 
 class QueueTurnCheck(Check):
+    """A Workload waits because of another one that waits: the head of a StrictFIFO queue."""
+
     codes = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)
 
     def run(self, case: Case) -> Iterator[Finding]:
@@ -59,3 +64,53 @@ class QueueTurnCheck(Check):
                 queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies, is_used_by_others=True
             )
             yield behind(case, found, queued.job_of(key))
+
+
+class QueueReservedCheck(Check):
+    """The quota is there: the job waits for admission checks, for its victims, or for Kueue's next cycle."""
+
+    codes = (Code.QUEUE_ADMISSION_CHECK, Code.QUEUE_PREEMPTS, Code.QUEUE_HAS_QUOTA)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        if (queued := queued_workload(case)) is None:
+            return
+        if queued.has_reservation:
+            pending = {name: state for name, state in queued.workload.checks.items() if state != "Ready"}
+            if pending and queued.condition("Admitted").get("status") != "True":
+                clauses: list[Phrase] = [
+                    (f"AdmissionCheck {name} is {state}",) for name, state in pending.items()
+                ]
+                clauses.append(("Kueue has reserved its quota, and admits it when all checks are Ready",))
+                yield kueue_finding(queued, Code.QUEUE_ADMISSION_CHECK, clauses, status=Effect.WAITS)
+        elif queued.admission.outcome in ("admitted", "preempts"):
+            yield _passes(queued)
+
+
+def _passes(queued: QueuedWorkload) -> Finding:
+    found = queued.admission
+    flavors = ", ".join(sorted({name for each in found.flavors.values() for name in each.values()}))
+    clauses: list[Phrase] = [
+        (f"ClusterQueue {found.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),)
+    ]
+    if found.victims:
+        clauses = [(*clauses[0], " once it has preempted ", *few_of((job,) for job in queued.victims))]
+    if (given := sum(found.counts.values())) < (
+        wanted := sum(each.count for each in queued.workload.pod_sets)
+    ):
+        clauses.append((f"it gets {given} of its {wanted} Pods",))
+    clauses += ((f"AdmissionCheck {name} must then become Ready",) for name in found.checks)
+    code = Code.QUEUE_PREEMPTS if found.victims else Code.QUEUE_HAS_QUOTA
+    if not queued.is_waiting:
+        return replace(
+            kueue_finding(queued, code, clauses, status=Effect.CLEARED), summary=("Kueue would admit it",)
+        )
+    waits = kueue_finding(queued, code, clauses, status=Effect.WAITS)
+    if not found.victims and queued.awaits_retry:
+        freed = ("that quota has just become free; Kueue's message is older",)
+        retry = Remedy(kind=WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
+        return replace(waits, clauses=(*clauses, freed), remedies=(retry,))
+    if not queued.is_disputed:
+        return waits
+    doubt = ("Kueue says otherwise: its message may be old, or its Configuration decides",)
+    summary = ("ganger finds quota for it",)
+    return replace(waits, status=Effect.UNKNOWN, summary=summary, clauses=(*clauses, doubt), agrees=False)

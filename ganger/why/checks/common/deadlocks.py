@@ -1,0 +1,71 @@
+"""What a deadlock over nodes and a deadlock over a ResourceQuota share: their jobs, and their finding."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import structs
+
+from ganger.domain.findings.edits import DeleteObject
+from ganger.domain.findings.finding import Effect, Finding, Remedy
+from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.kube.wording import number_of
+from ganger.domain.workloads.jobs.reader import Progress
+from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.why.case.job_edits import deleting
+from ganger.why.checks.common.pod_faults import advice
+
+SERVICE_KINDS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
+"""The Pods of these kinds do not wait for each other."""
+
+
+def deadlock_finding(
+    code: str,
+    job: str | Ref,
+    needs: Phrase,
+    rivals: Sequence[JobView],
+    theirs: str,
+    victims: Sequence[JobView],
+) -> Finding:
+    """Return the finding that `job` `needs` what `rivals` use, which is `theirs`. The `victims` must go."""
+    names = few_of((each.ref,) for each in rivals)
+    return Finding(
+        code=code,
+        status=Effect.BLOCKS,
+        summary=(job, " is in a deadlock with ", *names),
+        clauses=(
+            (job, *needs),
+            (*names, f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),
+            ("no job can end if its Pods wait for each other",),
+        ),
+        remedies=(
+            _deletion(victims),
+            *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
+        ),
+    )
+
+
+def _may_work(job: JobView) -> bool:
+    """Return True if the running Pods may do work without the others."""
+    if (facts := job.parts[0].facts if job.parts else None) is None:
+        return job.ref.kind == "StatefulSet"
+    running = sum(pod.phase == "Running" for pod in job.bound)
+    return facts.says(Progress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
+
+
+def waits_for_its_pods(job: JobView) -> bool:
+    """Return True if `job` has Pods on nodes, and nothing shows that these work or end without the others."""
+    if job.ref.kind in SERVICE_KINDS or not job.bound or _may_work(job):
+        return False
+    return not any(
+        pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)
+        for pod in job.pods
+    )
+
+
+def _deletion(victims: Sequence[JobView]) -> Remedy:
+    unread = (job for job in victims if not job.parts or job.parts[0].manifest is None)
+    remedy = deleting(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
+    then = ", and submit again when this job has ended"
+    if any(job.ref.kind == "StatefulSet" for job in victims):  # it may also be a service with lone replicas
+        then = ", if its Pods do no work without the missing ones"
+    return structs.replace(remedy, phrase=(*remedy.phrase, then), stops_no_work=True)

@@ -1,0 +1,60 @@
+"""The last answer of Cluster Autoscaler or Karpenter to each Pod without a node."""
+
+from typing import Final
+
+from ganger.domain.kube.ages import duration
+from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.wording import named
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.read_kinds.events import events_about
+from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
+from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
+from ganger.why.case.case import Case
+from ganger.why.checks.common.node_health import is_ready
+from ganger.why.checks.common.pod_faults import unbound_pods
+
+SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
+"""After this time, both autoscalers give up a node that has not registered."""
+
+
+def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
+    """The last answer to each Pod without a node. On a changed copy of the cluster, none holds any more."""
+    if case.forked_at is not None or case.state.observed is None:
+        return []
+    found = []
+    for pod in unbound_pods(case):
+        answers = (
+            cluster_autoscaler.answer_in(said) or karpenter.answer_in(said) for said in case.said(pod.uid)
+        )
+        if (answer := next(filter(None, answers), None)) and not _has_come(case, answer.node):
+            failures = events_about(case.state, karpenter.CLAIM_EVENTS, answer.claim) if answer.claim else []
+            answer = _if_stalled(case, pod, answer)
+            found.append((pod, karpenter.after_failed_launch(answer, failures[0]) if failures else answer))
+    return found
+
+
+def _if_stalled(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:
+    """Karpenter keeps naming a node that has come long ago, and never got its devices or lost its taints."""
+    node, record = answer.node, case.state.node_records.get(answer.node)
+    if record is None or (age := case.now - record.created_us) <= SCALE_UP_TIMEOUT_US:
+        return answer
+    has = case.state.nodes.facts(node).allocatable
+    lacks = named([name for name, _ in pod.spec.shape.requests if "/" in name and not int(has.get(name, 0))])
+    if not is_ready(case, node):
+        why, remedy = "is not ready", f"check the kubelet and the network plugin of {node}"
+    elif lacks:
+        why, remedy = (
+            f"has not registered {lacks}",
+            f"install the device plugin and check the driver on {node}",
+        )
+    else:
+        why, remedy = "is not initialized", f"check the startup taints of {node}"
+    obstacle = ScaleUpObstacle(f"it counts on {node}, which came {duration(age)} ago and {why}", remedy)
+    return answer._replace(coming="", obstacles=(obstacle,))
+
+
+def _has_come(case: Case, node: str) -> bool:
+    """Karpenter also names old nodes, since it judges each Pod of a gang alone."""
+    if node not in case.state.node_records:
+        return False
+    return is_ready(case, node) and not karpenter.is_initializing(case.state.nodes.facts(node).labels)

@@ -1,1 +1,0 @@
-"""What would help where volumes or devices decide."""

@@ -1,1 +1,0 @@
-"""Which claim, request, selector and device keep a Pod off nodes."""

@@ -1,1 +1,0 @@
-"""The map of nodes: what a gang or a Pod finds on each node, by rack."""

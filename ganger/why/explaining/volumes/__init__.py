@@ -1,1 +1,0 @@
-"""Which claim and which volume keep a Pod off nodes."""

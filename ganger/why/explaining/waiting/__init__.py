@@ -1,1 +1,0 @@
-"""How long objects wait, and which Pods have what they wait for."""
