@@ -1,15 +1,53 @@
-"""What the user of one request may do and see."""
+"""What the user of one request may do and see.
+
+A right has one of the two forms of RBAC. Source: authorization.k8s.io/v1, SubjectAccessReviewSpec.
+"""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any, Final, Protocol, cast
+from typing import Any, Final, Protocol, TypeAlias, cast
 
-from ganger.api.auth.rights import Right, right_to_see
+import msgspec
+
 from ganger.domain.errors import Forbidden, Refused
 from ganger.worker.clocks import steady_us
 
 ACCESS: Final = "ganger.access"
 """The key in a request's scope for its UserAccess."""
+
+
+class ResourceRight(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A verb on objects. An empty `namespace` or `name` means all of them."""
+
+    verb: str
+    resource: str
+    namespace: str = ""
+    group: str = ""
+    subresource: str = ""
+    name: str = ""
+
+    def __str__(self) -> str:
+        resource = f"{self.resource}/{self.subresource}" if self.subresource else self.resource
+        where = f'in the namespace "{self.namespace}"' if self.namespace else "at the cluster scope"
+        return f'{self.verb} resource "{resource}" in API group "{self.group}" {where}'
+
+
+class PathRight(msgspec.Struct, frozen=True):
+    """An HTTP method, in lower case, on a non-resource URL."""
+
+    verb: str
+    path: str
+
+    def __str__(self) -> str:
+        return f'{self.verb} path "{self.path}"'
+
+
+Right: TypeAlias = ResourceRight | PathRight
+
+
+def right_to_see(namespace: str = "") -> Right:
+    """The right of users who may learn the names in `namespace`, or in all namespaces."""
+    return ResourceRight("list", "pods", namespace)
 
 
 class Unauthorized(Refused):

@@ -5,8 +5,8 @@ from typing import Any
 
 from fastapi import Depends, FastAPI
 
+from ganger.api.access import AccessPolicy
 from ganger.api.auth import sign_in
-from ganger.api.auth.access import AccessPolicy
 from ganger.api.auth.guard import Guard
 from ganger.api.cluster_prefix import ClusterPrefix
 from ganger.api.clusters import Clusters
@@ -17,7 +17,7 @@ from ganger.api.docs_page import router as docs_page
 from ganger.api.errors import add_error_handlers
 from ganger.api.kubernetes.shortcut import Shortcut
 from ganger.api.pages import routes as pages
-from ganger.api.parameters import known_alone
+from ganger.api.queries import known_alone
 from ganger.api.routers import (
     attempts,
     config,
@@ -31,7 +31,6 @@ from ganger.api.routers import (
     log,
     node_map,
     objects,
-    overview,
     queue,
     quota,
     replay,
@@ -99,7 +98,6 @@ def create_app(
     own = (
         history.router,
         why.router,
-        overview.router,
         node_map.router,
         queue.router,
         quota.router,

@@ -11,12 +11,12 @@ from typing import Annotated, Final, cast
 
 from fastapi import Depends, Request
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import bad_value
 from ganger.api.kubernetes.watch_stream import Broadcast
 from ganger.api.log_stream import Tail
-from ganger.api.metrics import Metrics
+from ganger.api.monitoring.metrics import Metrics
 from ganger.api.pages.kept_answers import KeptAnswers
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound

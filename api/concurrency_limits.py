@@ -16,7 +16,7 @@ from fastapi import Request
 from fastapi.responses import Response
 from fastapi.routing import APIRoute
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.errors import TooManyRequests
 from ganger.domain.errors import BadRequest
 

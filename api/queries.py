@@ -1,14 +1,16 @@
-"""Query parameters that several routes take."""
+"""Query parameters that several routes take, and the refusal of unknown parameters."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Annotated
 
-from fastapi import Path, Query, Request
+from fastapi import Path, Query, Request, params
+from fastapi.dependencies.utils import get_flat_params
+from fastapi.routing import APIRoute
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.errors import bad_value
-from ganger.domain.errors import Expired
+from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
@@ -111,3 +113,27 @@ def time(cluster: Cluster, field: str, text: str | None) -> int | None:
         return time_of(cluster, text)
     except ValueError as error:
         raise bad_value(field, text, str(error)) from error
+
+
+# ganger's own routes refuse unknown query parameters.
+#
+# Kubernetes ignores them, and so do its paths here. But if a mistyped `at` were ignored, an answer about the
+# present would be taken for one about the past.
+
+
+async def known_alone(request: Request) -> None:
+    """Raise BadRequest for an unknown query parameter."""
+    if not request.query_params:
+        return
+    names = _names(request.scope["route"])
+    for name in request.query_params:
+        if name not in names:
+            known = f"the parameters are {', '.join(names)}" if names else "there are none here"
+            raise BadRequest(f"{name}: unknown parameter: {known}")
+
+
+def _names(route: APIRoute) -> tuple[str, ...]:
+    """The query parameters of `route`."""
+    others = (params.Path, params.Header, params.Cookie)
+    found = get_flat_params(route.dependant)
+    return tuple(field.alias for field in found if not isinstance(field.field_info, others))

@@ -4,21 +4,28 @@ Most answers are encoded from a struct, which also describes them. The structs h
 are made of stored bytes and of plain objects.
 """
 
-from collections.abc import Iterable, Mapping
+import ast
+import enum
+import inspect
+import re
+import sys
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from functools import cache
+from itertools import pairwise
 from types import UnionType
 from typing import Any, Final, get_args
 
 import msgspec
 from msgspec import UNSET, UnsetType
+from msgspec.inspect import EnumType, Field, StructType, Type, multi_type_info
 from pydantic import BaseModel, ConfigDict
 from pydantic.alias_generators import to_camel
 
-from ganger.api.event_schemas import EVENT, schemas_of_events, with_renamed
-from ganger.api.field_descriptions import REFERENCE, described_schemas
 from ganger.api.replies import JSON
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.log.envelope import Envelope
+from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.timeline import Timeline
 from ganger.replay.replay import ReplayResult
@@ -31,6 +38,99 @@ from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.story.items import StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
+
+# Schemas of structs, in which each field has the docstring below its definition as its description.
+#
+# Python drops these docstrings when it compiles a module, so they cost nothing at import. They are read from
+# the source when the OpenAPI document is built.
+
+
+REFERENCE: Final = "#/components/schemas/{name}"
+
+Schema = dict[str, Any]
+
+EVENT: Final = Envelope.__name__
+"""The name of the union of all events."""
+
+_SHARED: Final = "EnvelopeFields"
+_HIDDEN: Final = "HiddenPayload"
+_HIDDEN_SCHEMA: Final = {
+    "title": _HIDDEN,
+    "description": "The empty payload of an event about a namespace that the user may not see.",
+    "type": "object",
+    "properties": {},
+    "additionalProperties": False,
+}
+
+
+def described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
+    """The schemas of the structs `roots` and of all their parts, by name."""
+    _, schemas = msgspec.json.schema_components(roots, ref_template=REFERENCE)
+    for schema in schemas.values():
+        schema["description"] = _in_json(schema.get("description", ""))
+    for part in _parts(multi_type_info(roots), set()):
+        schema, texts = schemas[part.cls.__name__], _docstrings_of(part.cls)
+        if isinstance(part, EnumType):
+            schema["description"] += _meanings_of_values(part.cls, texts)
+            continue
+        for field in part.fields:
+            if field.name in texts:
+                schema["properties"][field.encode_name]["description"] = texts[field.name]
+    return schemas
+
+
+def _parts(value: object, seen: set[type]) -> Iterator[StructType | EnumType]:
+    """Each struct and enum in `value`, which is msgspec's information about types."""
+    if isinstance(value, StructType | EnumType):
+        if value.cls in seen:
+            return
+        seen.add(value.cls)
+        yield value
+    if isinstance(value, Type | Field):
+        value = msgspec.structs.astuple(value)
+    if isinstance(value, tuple):
+        for inner in value:
+            yield from _parts(inner, seen)
+
+
+def _meanings_of_values(values: type[enum.Enum], texts: dict[str, str]) -> str:
+    """A list in Markdown, to follow a paragraph. It is empty if no value has a docstring."""
+    lines = [f"\n- `{each.value}`: {texts[each.name]}" for each in values if each.name in texts]
+    return "".join(["\n", *lines]) if lines else ""
+
+
+def _docstrings_of(cls: type) -> dict[str, str]:
+    """The docstrings of the attributes of `cls` by name, including the inherited attributes."""
+    texts: dict[str, str] = {}
+    for base in reversed(cls.__mro__):
+        if base.__module__.startswith("ganger."):
+            texts |= _docstrings_in(base.__module__).get(base.__name__, {})
+    return texts
+
+
+@cache
+def _docstrings_in(module: str) -> dict[str, dict[str, str]]:
+    """The docstrings of attributes in `module`, by class and attribute."""
+    statements = ast.parse(inspect.getsource(sys.modules[module])).body
+    return {each.name: dict(_documented(each)) for each in statements if isinstance(each, ast.ClassDef)}
+
+
+def _documented(definition: ast.ClassDef) -> Iterator[tuple[str, str]]:
+    for pair in pairwise(definition.body):
+        match pair:
+            case (
+                ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]),
+                ast.Expr(value=ast.Constant(value=str(text))),
+            ):
+                yield name, _in_json(" ".join(text.split()))
+            case _:
+                continue
+
+
+def _in_json(text: str) -> str:
+    """A docstring with the names and values that JSON has."""
+    named = re.sub(r"`[a-z]+(_[a-z]+)+`", lambda found: f"`{to_camel(found[0][1:-1])}`", text)
+    return re.sub(r"\bNone\b", "null", named)
 
 
 class RequestBody(BaseModel):
@@ -235,3 +335,87 @@ def answers(
     }
     refused = {"content": {JSON: {"schema": reference(Status)}}}
     return {code: {"content": content}, **dict.fromkeys(refusals, refused)}
+
+
+# The schemas of the log's events for the OpenAPI document, derived from their definitions in `domain/log`.
+#
+# msgspec has no schema for a union whose tag is outside of its members. So the union is put together here:
+# one schema for each type of event, with the shared fields of the envelope and the payload of that type.
+
+
+def schemas_of_events(envelope: Schema, taken: Container[str]) -> dict[str, Schema]:
+    """The schemas of all events and of their parts, by name. `envelope` is the schema of `Envelope`.
+
+    A payload has the name of its class. If an answer has `taken` that name, `Payload` is appended.
+    """
+    parts = described_schemas(list(PAYLOADS.values()))
+    names = {name: f"{name}Payload" if name in taken else name for name in parts}
+    schemas = {
+        names[name]: _as_stored(with_renamed(schema, names)) | {"title": names[name]}
+        for name, schema in parts.items()
+    }
+    events = {kind: _event(kind, schemas[names[kind]], envelope["properties"]) for kind in PAYLOADS}
+    references = {kind: REFERENCE.format(name=event["title"]) for kind, event in events.items()}
+    union = {
+        "title": EVENT,
+        "description": envelope["description"],
+        "oneOf": [{"$ref": each} for each in references.values()],
+        "discriminator": {"propertyName": "type", "mapping": references},
+    }
+    wholes = (union, _shared(envelope), _HIDDEN_SCHEMA, *events.values())
+    return schemas | {each["title"]: each for each in wholes}
+
+
+def with_renamed(schema: Any, names: Mapping[str, str]) -> Any:
+    """A copy of `schema` that refers to other schemas by their new `names`."""
+    if isinstance(schema, list):
+        return [with_renamed(each, names) for each in schema]
+    if not isinstance(schema, dict):
+        return schema
+    copy = {key: with_renamed(value, names) for key, value in schema.items()}
+    if "$ref" in copy:
+        name = copy["$ref"].rpartition("/")[2]
+        copy["$ref"] = REFERENCE.format(name=names.get(name, name))
+    return copy
+
+
+def _as_stored(part: Schema) -> Schema:
+    """The defaults stay in the schema, since a stored payload leaves out each field that has its default."""
+    return part | {"properties": {name: _for_generators(each) for name, each in part["properties"].items()}}
+
+
+def _for_generators(field: Schema) -> Schema:
+    if field.keys() <= {"description"}:  # a `msgspec.Raw`, which is a manifest or a part of a manifest
+        return field | {"type": "object", "additionalProperties": True}
+    if "prefixItems" in field.get("items", ()):
+        # A list of pairs. Some generators cannot read `items: false`, and `maxItems` says the same.
+        return field | {"items": {key: value for key, value in field["items"].items() if key != "items"}}
+    return field
+
+
+def _shared(envelope: Schema) -> Schema:
+    fields = {name: each for name, each in envelope["properties"].items() if name not in ("type", "payload")}
+    return {
+        "title": _SHARED,
+        "description": "The fields that all events have, besides `type` and `payload`.",
+        "type": "object",
+        "properties": fields,
+        "required": [name for name in envelope["required"] if name in fields],
+    }
+
+
+def _event(kind: str, payload: Schema, fields: Mapping[str, Schema]) -> Schema:
+    """The event of the type `kind`. `fields` are those of the envelope."""
+    content: Schema = {"$ref": REFERENCE.format(name=payload["title"])}
+    if payload["required"]:  # otherwise an empty payload is valid already
+        content = {"anyOf": [content, {"$ref": REFERENCE.format(name=_HIDDEN)}]}
+    own = {
+        "type": "object",
+        "properties": {"type": fields["type"] | {"const": kind}, "payload": fields["payload"] | content},
+        "required": ["type", "payload"],
+    }
+    return {
+        "title": f"{kind}Event",
+        "description": payload["description"].partition("\n\n")[0],
+        "allOf": [{"$ref": REFERENCE.format(name=_SHARED)}, own],
+    }

@@ -2,8 +2,7 @@
 
 from fastapi import Request
 
-from ganger.api.auth.access import access_of
-from ganger.api.auth.rights import right_to_see
+from ganger.api.access import access_of, right_to_see
 from ganger.api.tenants.names import namespace_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.findings.phrase import OF_ANY_NAMESPACE

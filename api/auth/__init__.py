@@ -1,1 +1,1 @@
-"""Who may ask what: tokens, rights, and the check before every request."""
+"""Who may ask what: tokens, the rights of each route, and signing in. Start with `guard.py`."""

@@ -4,8 +4,9 @@ The guard finds the route with the application's own patterns, in their order. S
 checked as one route and answered by another. It stands before the fast path, and before a cluster is opened.
 """
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from typing import Final
 
 from fastapi.routing import iter_route_contexts
 from starlette.concurrency import run_in_threadpool
@@ -14,7 +15,7 @@ from starlette.requests import Request
 from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ganger.api.auth.access import (
+from ganger.api.access import (
     ACCESS,
     UNRESTRICTED,
     Authority,
@@ -22,13 +23,14 @@ from ganger.api.auth.access import (
     access_of,
     policy_of,
 )
-from ganger.api.auth.long_answers import answer_while_allowed
 from ganger.api.auth.rules import OPEN_PATHS, QUESTIONS_BY_POST, access_rules
 from ganger.api.auth.sign_in import is_page, refusal_page
 from ganger.api.auth.tokens import READING, token_in
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import no_such_method, no_such_route, status_reply
 from ganger.domain.errors import Forbidden, Refused
+
+RECHECK_US: Final = 1_000_000
 
 
 class Guard:
@@ -100,3 +102,38 @@ def _access_by(authority: Authority, request: Request) -> UserAccess:
     access = UserAccess(authority.account_of(token_in(request)))
     access.require_cluster(request.scope.get(KEY, request.app.state.clusters.default))
     return access
+
+
+# Ends a watch or a stream of events when its token has expired, or one of its rights is gone.
+#
+# The check stands before sending. So an idle stream costs nothing, and no data passes without a recent check.
+# The client sees a normal end. Its next request gets the reason.
+
+
+class _AccessEnded(Exception):
+    """Stops the application. It has no handler for this error."""
+
+
+async def answer_while_allowed(
+    answer: Callable[[Send], Awaitable[None]],
+    send: Send,
+    check: Callable[[], None],
+    now_us: Callable[[], int],
+) -> None:
+    """Let `answer` use `send` until `check`, which has just passed, raises a Refused."""
+    checked_at = now_us()
+
+    async def send_checked(message: Message) -> None:
+        nonlocal checked_at
+        if message.get("more_body") and now_us() - checked_at >= RECHECK_US:
+            try:
+                await run_in_threadpool(check)
+            except Refused as refusal:
+                raise _AccessEnded from refusal
+            checked_at = now_us()
+        await send(message)
+
+    try:
+        await answer(send_checked)
+    except* _AccessEnded:
+        await send({"type": "http.response.body", "body": b""})

@@ -5,24 +5,25 @@ Source: the delegated authentication and authorization of k8s.io/apiserver.
 """
 
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
 from http import HTTPStatus
 from queue import Empty, LifoQueue
-from typing import Any, Final
+from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from ganger.api.auth.access import Account, Unauthorized
-from ganger.api.auth.recent_answers import RecentAnswers
-from ganger.api.auth.rights import PathRight, Right, right_to_see
+from ganger.api.access import Account, PathRight, Right, Unauthorized, right_to_see
 from ganger.api.errors import ServiceUnavailable
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.kubeconfig import Access
+from ganger.why.bounded_store import BoundedStore
 from ganger.worker.clocks import steady_us
+
+Value = TypeVar("Value")
 
 KEEP_US: Final = 10_000_000
 MOST_TOKENS: Final = 4096
@@ -35,6 +36,25 @@ TOKEN_REVIEWS: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
 ACCESS_REVIEWS: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 log = logging.getLogger("ganger.auth")
+
+
+class RecentAnswers(Generic[Value]):
+    """Keeps the `most` newest answers, each for `keep_us`. Any thread can use it."""
+
+    def __init__(self, most: int, keep_us: int, now_us: Callable[[], int]) -> None:
+        self._keep_us = keep_us
+        self._now_us = now_us
+        self._kept: BoundedStore[tuple[int, Value]] = BoundedStore(most)
+
+    def answer(self, question: Hashable, ask: Callable[[], Value]) -> Value:
+        """The recent answer to `question`, or that of `ask`. An error of `ask` is not kept."""
+        now = self._now_us()
+        known = self._kept.get(question)
+        if known is not None and now < known[0]:
+            return known[1]
+        value = ask()
+        self._kept.put(question, (now + self._keep_us, value))
+        return value
 
 
 class _UserInfo(msgspec.Struct, frozen=True):

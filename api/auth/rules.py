@@ -10,7 +10,7 @@ from typing import Final, TypeAlias
 
 from starlette.requests import Request
 
-from ganger.api.auth.rights import PathRight, ResourceRight, Right, right_to_see
+from ganger.api.access import PathRight, ResourceRight, Right, right_to_see
 from ganger.api.kubernetes.reading import ListQuery
 from ganger.api.kubernetes.resource import Resource, all_resources
 from ganger.api.subjects import kind_in_path

@@ -7,7 +7,7 @@ from contextlib import closing, contextmanager
 from ipaddress import ip_address
 from pathlib import Path
 
-from ganger.api.auth.access import AccessPolicy
+from ganger.api.access import AccessPolicy
 from ganger.api.auth.reviews import Reviews
 from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, ServerOptions
 from ganger.api.auth.token_file import TokenFile

@@ -8,7 +8,7 @@ from fastapi import APIRouter, Depends, Request
 from fastapi.responses import RedirectResponse, Response
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.auth.access import Authority, Unauthorized, policy_of
+from ganger.api.access import Authority, Unauthorized, policy_of
 from ganger.api.auth.reviews import Reviews
 from ganger.api.auth.tokens import COOKIE, NoToken, well_formed
 from ganger.api.bodies import read_body

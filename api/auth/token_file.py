@@ -11,8 +11,7 @@ import msgspec
 import yaml
 from msgspec import Meta, structs
 
-from ganger.api.auth.access import Account, Unauthorized
-from ganger.api.auth.rights import PathRight, Right
+from ganger.api.access import Account, PathRight, Right, Unauthorized
 from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS
 from ganger.api.errors import ServiceUnavailable
 from ganger.domain.admission.encodings import as_utf8

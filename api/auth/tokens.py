@@ -5,7 +5,7 @@ from typing import Final
 
 from starlette.requests import Request
 
-from ganger.api.auth.access import Unauthorized
+from ganger.api.access import Unauthorized
 
 COOKIE: Final = "ganger-token"
 READING: Final = ("GET", "HEAD")

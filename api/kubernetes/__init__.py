@@ -1,1 +1,1 @@
-"""Kubernetes' own API: objects, lists, watches, patches, tables and OpenAPI."""
+"""Kubernetes' own API: objects, lists, watches, patches, tables and OpenAPI. Start with `resource.py`."""

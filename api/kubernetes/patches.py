@@ -14,8 +14,7 @@ from jsonpointer import JsonPointer, JsonPointerException
 
 from ganger.api.bodies import LIMIT, media_type_of, read_body, unknown_format
 from ganger.api.errors import RequestEntityTooLarge
-from ganger.api.kubernetes.merge_keys import rules_of
-from ganger.api.kubernetes.strategic_merge import strategic_merge
+from ganger.api.kubernetes.strategic_merge import rules_of, strategic_merge
 from ganger.domain.admission.documents import read_value
 from ganger.domain.admission.nesting import is_too_deep
 from ganger.domain.errors import BadRequest, FieldError, Invalid

@@ -1,18 +1,38 @@
-"""GET of one object or of a list."""
+"""GET of one object or of a list, and the validation of the parameters of a list or a watch.
 
-from typing import Any, NamedTuple
+Source of the rules and their texts: k8s.io/apimachinery 1.37, ValidateListOptions.
+"""
+
+from typing import Any, Final, NamedTuple
 
 from pydantic import BaseModel, Field
 
 from ganger.api.errors import bad_value
-from ganger.api.kubernetes.listing import ListPage, Selection, decode_continue, encode_continue, list_objects
+from ganger.api.kubernetes.listing import (
+    ListPage,
+    Selection,
+    decode_continue,
+    encode_continue,
+    list_objects,
+    parse_fields,
+    parse_labels,
+)
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.kubernetes.selectors import parse_fields, parse_labels
 from ganger.api.queries import AT, MOST_INT64, check_reached, moment
-from ganger.domain.kube.kinds import not_found
+from ganger.domain.admission import faults
+from ganger.domain.errors import FieldError
+from ganger.domain.kube.kinds import Kind, not_found
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
+
+_EXACT: Final = "Exact"
+
+_NOT_OLDER_THAN: Final = "NotOlderThan"
+
+_OPTIONS: Final = Kind(
+    name="ListOptions", group="meta.k8s.io", versions=("v1",), plural="listoptions", short=()
+)
 
 
 class Selectors(BaseModel):
@@ -148,3 +168,48 @@ def _list_metadata(page: ListPage) -> dict[str, Any]:
     if page.remaining is not None:
         metadata["remainingItemCount"] = page.remaining
     return metadata
+
+
+def check_list(query: ListQuery) -> None:
+    """Raise Invalid for parameters that a list cannot have."""
+    found = []
+    if match := query.resource_version_match:
+        if not query.resource_version:
+            found.append(_no_match("resourceVersionMatch is forbidden unless resourceVersion is provided"))
+        if query.resume:
+            found.append(_no_match("resourceVersionMatch is forbidden when continue is provided"))
+        if match not in (_EXACT, _NOT_OLDER_THAN):
+            found.append(faults.not_supported("resourceVersionMatch", match, [_EXACT, _NOT_OLDER_THAN, ""]))
+        if match == _EXACT and query.resource_version == "0":
+            found.append(_no_match('resourceVersionMatch "exact" is forbidden for resourceVersion "0"'))
+    if query.send_initial_events is not None:
+        found.append(faults.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
+    _refuse(found)
+
+
+def check_watch(query: ListQuery) -> None:
+    """Raise Invalid for parameters that a watch cannot have, BadRequest for `at`."""
+    if query.at is not None:
+        raise bad_value("at", query.at, "a watch cannot show the past: use resourceVersion")
+    found = []
+    match = query.resource_version_match or ""
+    if query.send_initial_events is not None and match != _NOT_OLDER_THAN:
+        found.append(
+            _no_match(f"sendInitialEvents requires setting resourceVersionMatch to {_NOT_OLDER_THAN}")
+        )
+    if match and query.send_initial_events is None:
+        found.append(
+            _no_match("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided")
+        )
+    if match and match != _NOT_OLDER_THAN:
+        found.append(faults.not_supported("resourceVersionMatch", match, [_NOT_OLDER_THAN]))
+    _refuse(found)
+
+
+def _no_match(detail: str) -> FieldError:
+    return faults.forbidden("resourceVersionMatch", detail)
+
+
+def _refuse(found: list[FieldError]) -> None:
+    if found:
+        raise faults.refusal(_OPTIONS, "", found)

@@ -13,7 +13,7 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.bodies import read_manifest
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import Clusters, Served

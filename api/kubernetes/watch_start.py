@@ -6,9 +6,8 @@ from typing import Final
 from fastapi.responses import Response, StreamingResponse
 
 from ganger.api.clusters import Served
-from ganger.api.kubernetes.list_options import check_watch
 from ganger.api.kubernetes.listing import list_objects
-from ganger.api.kubernetes.reading import ListQuery, View, position_of, selection_of
+from ganger.api.kubernetes.reading import ListQuery, View, check_watch, position_of, selection_of
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.tables import Tables
 from ganger.api.kubernetes.watch_stream import (

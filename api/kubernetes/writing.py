@@ -1,27 +1,115 @@
-"""Requests that change objects or the configuration, and their answers."""
+"""Requests that change objects or the configuration, and their answers: POST, PUT, PATCH and DELETE."""
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
+import msgspec
 from fastapi.responses import Response
 
+from ganger.api.bodies import check_type
 from ganger.api.clusters import Served
 from ganger.api.errors import bad_value
-from ganger.api.kubernetes.deleting import DeleteOptions, DeleteRequest, gone
 from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.patches import Change
 from ganger.api.kubernetes.reading import body_of
-from ganger.api.kubernetes.replacing import Replacing, name_of
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.kubernetes.unknown_fields import UnknownFields
 from ganger.api.queries import MOST_INT64
 from ganger.api.replies import json_reply
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, NotFound
-from ganger.worker.batch import Batch, RequestOutcome
+from ganger.domain.kube.kinds import POD, Kind, conflict, not_found
+from ganger.worker.batch import Batch, ObjectRead, RequestOutcome
 from ganger.worker.requests import Answer
+
+
+class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
+    """Values that the object must have; otherwise it is not deleted."""
+
+    uid: str | None = None
+    resource_version: str | None = None
+
+
+class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
+    """The DeleteOptions that have an effect. `grace_period_seconds` None: the object's own.
+
+    Objects have no owners here, so propagationPolicy and orphanDependents have no effect.
+    """
+
+    grace_period_seconds: int | None = None
+    preconditions: Preconditions = Preconditions()
+    dry_run: list[str] = []
+
+
+def read_options(body: Mapping[str, Any] | None, *, grace: int | None) -> DeleteOptions:
+    """The options in the body; `grace`, from the query, replaces its grace period. Raises BadRequest."""
+    options = _from_body(body or {})
+    if grace is None:
+        return options
+    return msgspec.structs.replace(options, grace_period_seconds=grace)
+
+
+def _from_body(body: Mapping[str, Any]) -> DeleteOptions:
+    if body.get("kind", "DeleteOptions") != "DeleteOptions":
+        raise bad_value("kind", body["kind"], "must be DeleteOptions")
+    try:
+        return msgspec.convert(
+            {key: value for key, value in body.items() if value is not None}, DeleteOptions
+        )
+    except msgspec.ValidationError as error:
+        raise BadRequest(f"DeleteOptions: {error}") from error
+
+
+class DeleteRequest:
+    """A request to delete one object. Once it is admitted, `before` is the object as it was."""
+
+    def __init__(self, kind: Kind, key: str, *, grace: int | None, preconditions: Preconditions) -> None:
+        self.before: Mapping[str, Any] = {}
+        self._kind = kind
+        self._key = key
+        self._grace = grace
+        self._preconditions = preconditions
+
+    def __call__(self, batch: Batch) -> RequestOutcome:
+        before = batch.get(self._kind.name, self._key)
+        if before is not None:
+            self.before = before
+            self._check(before["metadata"]["uid"], batch.resource_version(self._kind.name, self._key))
+        return batch.delete(self._kind, self._key, grace=self._grace)
+
+    @property
+    def _name(self) -> str:
+        return self._key.rpartition("/")[2]
+
+    def _check(self, uid: str, version: str | None) -> None:
+        wanted = self._preconditions
+        if wanted.uid is not None and wanted.uid != uid:
+            why = f"Precondition failed: UID in precondition: {wanted.uid}, UID in object meta: {uid}"
+            raise conflict(self._kind, self._name, why)
+        if wanted.resource_version is not None and wanted.resource_version != version:
+            why = (
+                f"the ResourceVersion in the precondition ({wanted.resource_version}) does not match the"
+                f" ResourceVersion in record ({version}). The object might have been modified"
+            )
+            raise conflict(self._kind, self._name, why)
+
+
+def gone(resource: Resource, before: Mapping[str, Any]) -> dict[str, Any]:
+    """The answer if the object is gone at once: a Pod as it was, else a Status."""
+    kind = resource.kind
+    if kind is POD:
+        return resource.shown(before)
+    metadata = before["metadata"]
+    details = {"name": metadata["name"], "group": kind.group, "kind": kind.plural, "uid": metadata["uid"]}
+    return {
+        "kind": "Status",
+        "apiVersion": "v1",
+        "metadata": {},
+        "status": "Success",
+        "details": {key: value for key, value in details.items() if value},
+    }
 
 
 async def create(
@@ -134,3 +222,89 @@ def _shown(resource: Resource, answer: Answer, code: int = 200) -> Response:
 
 def _about(resource: Resource, namespace: str | None, name: str | None) -> str | None:
     return None if name is None else f"{resource.kind.name}/{resource.kind.key_of(namespace, name)}"
+
+
+class Replacing:
+    """A request to replace one object, or with `status` only its status, by what `change` returns for it.
+
+    Once it is admitted, `manifest` is the new object, and `version` the resourceVersion of the old one.
+    """
+
+    def __init__(
+        self, namespace: str | None, name: str, change: Change, unknown: UnknownFields, *, status: bool
+    ) -> None:
+        self.manifest: Mapping[str, Any] = {}
+        self.version: str | None = None
+        self._resource = unknown.resource
+        self._namespace = namespace
+        self._name = name
+        self._change = change
+        self._unknown = unknown
+        self._status = status
+
+    def __call__(self, batch: Batch) -> RequestOutcome:
+        kind = self._resource.kind
+        key = kind.key_of(self._namespace, self._name)
+        found = batch.read(kind.name, key)
+        if found is None:
+            raise not_found(kind, self._name)
+        changed = self._change(self._resource.shown(found.shown))
+        if not isinstance(changed, dict):
+            raise BadRequest("error decoding patch: the result is not an object")
+        check_type(changed, kind, self._resource.api_version)
+        check_name(changed, self._name)
+        self._unknown.check(changed, None if self._unknown.patch is None else found.stored)
+        manifest = with_status_as_stored(changed, found)
+        replace = batch.replace_status if self._status else batch.replace
+        outcome = replace(manifest, namespace=self._namespace)
+        self.manifest, self.version = manifest, found.shown["metadata"].get("resourceVersion")
+        return self._unknown.settle(outcome)
+
+
+def by_manifest(manifest: dict[str, Any], name: str) -> Change:
+    """The change that replaces any object by `manifest`. Raises BadRequest if its name is not `name`."""
+    check_name(manifest, name)
+    return lambda _: manifest
+
+
+def check_name(manifest: Mapping[str, Any], name: str) -> None:
+    """Raise BadRequest if `manifest` has another name than the path."""
+    found = name_of(manifest)
+    if not found:
+        raise BadRequest(
+            f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
+        )
+    if found != name:
+        raise BadRequest(f"the name of the object ({found}) does not match the name on the URL ({name})")
+
+
+def name_of(manifest: Mapping[str, Any]) -> str | None:
+    """The name; None if there is none or it is not a text, which admission refuses."""
+    metadata = manifest.get("metadata")
+    name = metadata.get("name") if isinstance(metadata, Mapping) else None
+    return name if isinstance(name, str) and name else None
+
+
+def with_status_as_stored(manifest: Mapping[str, Any], found: ObjectRead) -> dict[str, Any]:
+    """`manifest`, which a client made from an object that it read, without what ganger adds to the status.
+
+    That is computed from the log and must not be stored. Otherwise a request that changes nothing would be a
+    change.
+    """
+    status, before = manifest.get("status"), found.shown.get("status") or {}
+    if not isinstance(status, Mapping):
+        return dict(manifest)
+    if status == before:
+        without = {name: value for name, value in manifest.items() if name != "status"}
+        return {**without, "status": found.stored["status"]} if "status" in found.stored else without
+    kept = found.stored.get("status") or {}
+    changed = {name: _without_ours(given, before.get(name), kept.get(name)) for name, given in status.items()}
+    return {**manifest, "status": changed}
+
+
+def _without_ours(given: Any, shown: Any, stored: Any) -> Any:
+    """The value `given` for a field of the status, without the items that are `shown` but not `stored`."""
+    if not isinstance(given, list) or not isinstance(shown, list):
+        return given
+    ours = [item for item in shown if item not in (stored or ())]
+    return [item for item in given if item not in ours]

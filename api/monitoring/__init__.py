@@ -1,1 +1,1 @@
-"""What recorders and servers tell Prometheus and the kubelet."""
+"""What recorders and servers tell Prometheus and the kubelet. Start with `metrics.py`."""

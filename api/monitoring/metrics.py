@@ -17,9 +17,10 @@ from prometheus_client.registry import Collector
 
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
-from ganger.api.monitoring.policy_metrics import PolicyMetrics
 from ganger.domain.log.events import Event, GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import VERSION
+from ganger.domain.scheduling.gpu.reservation import Purpose
+from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.store.errors import StoreError
@@ -196,3 +197,32 @@ def _attempts(name: str, of: str, registry: CollectorRegistry) -> Counter:
 def _durations(name: str, of: str, registry: CollectorRegistry) -> Histogram:
     text = f"Seconds from the start of an attempt on {of} until it is on disk, by result"
     return Histogram(f"scheduler_{name}_duration_seconds", text, _LABELS, registry=registry, buckets=_BUCKETS)
+
+
+class PolicyMetrics(Collector):
+    """Computed at each request, for those of `clusters` in which ganger decides."""
+
+    def __init__(self, clusters: Sequence[Cluster]) -> None:
+        self._clusters = clusters
+
+    def collect(self) -> Iterator[Metric]:
+        policy = GaugeMetricFamily(
+            "ganger_policy_info", "The policy that decides", labels=["cluster", "policy"]
+        )
+        labels = ["cluster", "purpose"]
+        nodes = GaugeMetricFamily("ganger_held_nodes", "Nodes with reserved capacity", labels=labels)
+        gangs = GaugeMetricFamily(
+            "ganger_holding_gangs", "Gangs for which capacity is reserved", labels=labels
+        )
+        for cluster in self._clusters:
+            name = cluster.log.stream
+            with cluster.lock:
+                if cluster.state.others_decide:
+                    continue
+                policy.add_metric([name, cluster.state.config.policy], 1)
+                found = reservations(cluster.state, cluster.clock.now())
+            for purpose in Purpose:
+                own = [each for each in found if each.purpose is purpose]
+                nodes.add_metric([name, purpose], len({node for each in own for node in each.nodes}))
+                gangs.add_metric([name, purpose], len(own))
+        yield from (policy, nodes, gangs)

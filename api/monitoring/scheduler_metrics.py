@@ -7,7 +7,7 @@ from prometheus_client import Counter, Histogram
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
 
-from ganger.api.metrics import Metrics
+from ganger.api.monitoring.metrics import Metrics
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, GroupAttempted
 from ganger.domain.state.state import State
 from ganger.record.obstacles import Reason

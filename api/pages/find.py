@@ -5,7 +5,7 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.clusters import AllClusters, Existing
 from ganger.api.concurrency_limits import Slots, slots_of
 from ganger.api.pages.frame import At, PageFrame, PageRoute, exact_time, page_without_moment

@@ -1,15 +1,20 @@
-"""What all pages have in common: the cluster, the moment, and errors as pages."""
+"""What all pages have in common: the cluster, the moment, the names of objects, the events that an open page
+follows, and errors as pages.
+"""
 
-from collections.abc import Callable, Coroutine, Mapping, Sequence
-from typing import Annotated, Any
+import re
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Request
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import RedirectResponse, Response
+from markupsafe import Markup
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import existing
 from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
@@ -17,19 +22,23 @@ from ganger.api.errors import bad_parameter, bad_value, ganger_error
 from ganger.api.pages.kept_answers import KeptAnswers
 from ganger.api.pages.links import ROOT, Links
 from ganger.api.pages.lists import LISTED
-from ganger.api.pages.live import WHOLE_CLUSTER
-from ganger.api.pages.names import Names
 from ganger.api.pages.templating import PageInParts, html, part
+from ganger.api.pages.words import with_gpus, with_times
 from ganger.api.tenants.answers import page_values
 from ganger.domain.errors import GangerError
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.state.group_forest import MOST_LEVELS
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.domain.workloads.read_scope import summed_up
 from ganger.history.gaps import not_watched_at
 from ganger.history.group_titles import GroupTitles
 from ganger.history.timeline import DAY
 from ganger.history.times.moments import FORMS, Moment, is_moment, written_in_utc
+from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_code
@@ -39,6 +48,12 @@ At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(des
 
 _OF_VIEW = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort", "check")
 """The parameters of the chart and of the list of jobs, which stay when the moment changes."""
+
+_WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
+
+_QUEUE: Final = re.compile(r"\bClusterQueue ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)")
+
+WHOLE_CLUSTER: Final[tuple[str, ...]] = ()
 
 
 class PageRoute(PastRoute):
@@ -221,3 +236,84 @@ async def _error_values(request: Request, error: GangerError) -> dict[str, objec
         return await run_in_threadpool(page_values, request, {"error": str(error)}, status_code(error))
     except GangerError as outage:  # the filter needs the store and the user's rights
         return {"error": str(outage)}
+
+
+# The objects in the sentences of a page: by the kinds that the cluster has, and as links.
+#
+# Templates call this with values that the filter for tenants has seen. So no hidden name gets here.
+
+
+@dataclass
+class Names:
+    """`queues` are the ClusterQueues that get a link. `own` is the subject that the page is about."""
+
+    titles: GroupTitles
+    links: Links
+    queues: frozenset[str]
+    own: str = ""
+
+    def title(self, subject: str) -> str:
+        """`Workload ml/job-train-5f2c1`."""
+        return f"{self.titles.kind_of(subject)} {subject.partition('/')[2]}"
+
+    def page_of(self, subject: str) -> str:
+        """A Workload of Kueue is explained on the page of its group."""
+        ref = Ref.of(subject)
+        return self.links.of(f"{POD_GROUP.name}/{ref.key}" if ref.kind == WORKLOAD.name else subject)
+
+    def renamed(self, text: str, namespace: str | None = None) -> str:
+        """A bare name in `text` is in `namespace`, or else in that of the page."""
+        return self.titles.in_text(text, namespace or Ref.of(self.own).namespace)
+
+    def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
+        """As `linked`, with `8 GPUs` for `8 nvidia.com/gpu`."""
+        return self.linked(with_gpus(text), subjects, namespace)
+
+    def linked(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
+        """`text` with a link wherever it names one of `subjects` or a queue."""
+        home = namespace or Ref.of(self.own).namespace
+        text = self.renamed(text, home)
+        targets = {
+            words: self.page_of(subject)
+            for subject in subjects
+            if subject != self.own and subject.rpartition("/")[2] in text
+            for words in self._spellings(subject, home)
+        }
+        for found in _QUEUE.finditer(text):
+            if found[1] in self.queues:
+                targets[found[0]] = self.links.to("/quota", queue=found[1])
+        if not targets:
+            return with_times(text)
+        names = "|".join(map(re.escape, sorted(targets, key=len, reverse=True)))
+        parts = re.split(rf"(?<![\w./-])({names})(?![\w/-]|\.\w)", text)
+        link = Markup('<a class="named" href="{}">{}</a>')
+        return Markup().join(
+            link.format(targets[each], each) if index % 2 else with_times(each)
+            for index, each in enumerate(parts)
+        )
+
+    def _spellings(self, subject: str, namespace: str) -> Iterator[str]:
+        ref, kind = Ref.of(subject), self.titles.kind_of(subject)
+        if kind == NODE.name and not ref.name.isalpha():  # a name of letters can be a word of the sentence
+            yield ref.name
+        elif kind.partition(".")[0] in _WITH_PAGES and ref.namespace:
+            yield from (f"{kind} {ref.key}", ref.key)
+            if ref.namespace == namespace:
+                yield f"{kind} {ref.name}"
+
+
+def followed_subjects(state: State, kind: Kind, key: str) -> tuple[str, ...]:
+    """An object and the groups above it, also a missing one. An attempt may name only the root.
+
+    A composite and a Workload follow the whole cluster: the event of a new group does not name them.
+    """
+    if kind in (COMPOSITE_POD_GROUP, WORKLOAD):
+        return WHOLE_CLUSTER
+    own = f"{kind.name}/{key}"
+    if kind is POD and (pod := state.pods.get(key)) is not None and pod.group is not None:
+        return (own, *followed_subjects(state, POD_GROUP, pod.group))
+    if kind is not POD_GROUP:
+        return (own,)
+    chain = state.forest.chain(kind.name, key)
+    above = [each.subject for each in chain.groups[:MOST_LEVELS]]
+    return tuple(above if chain.missing is None else [*above, chain.missing])

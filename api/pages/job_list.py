@@ -7,15 +7,13 @@ from typing import Annotated, Final, Literal, NamedTuple
 from fastapi import Request
 from pydantic import BaseModel, Field, StringConstraints
 
-from ganger.api.auth.access import access_of
-from ganger.api.auth.rights import Right
+from ganger.api.access import Right, access_of
 from ganger.api.clusters import Served
 from ganger.api.pages.frame import At, PageFrame
+from ganger.api.pages.gantt import waits_of_log
 from ganger.api.pages.key_figures import KeyFigure
-from ganger.api.pages.longest_waits import waits_of_log
-from ganger.api.pages.paging import page_of
-from ganger.api.pages.sorting import sorted_by
-from ganger.api.routers.overview import seen_overview
+from ganger.api.pages.paging import page_of, sorted_by
+from ganger.api.routers.why import seen_overview
 from ganger.domain.describing.contention import started
 from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding

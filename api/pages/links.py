@@ -6,13 +6,10 @@ from urllib.parse import quote, urlencode
 from starlette.requests import Request
 
 from ganger.api.cluster_prefix import KEY
+from ganger.api.tenants.texts import PageLink
 from ganger.domain.kube.kinds import Kind, known_kind
 
 ROOT = "/ui"
-
-
-class PageLink(str):
-    """A link which ganger made. The filter for tenants must tell it from a message that looks like one."""
 
 
 class Links:

@@ -11,12 +11,10 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field, ValidationError
 
 from ganger.api.errors import bad_value
-from ganger.api.pages.frame import At, PageFrame
+from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame
 from ganger.api.pages.key_figures import KeyFigure
-from ganger.api.pages.live import WHOLE_CLUSTER
-from ganger.api.pages.paging import page_of
+from ganger.api.pages.paging import page_of, sorted_by
 from ganger.api.pages.quota_bars import BarPart
-from ganger.api.pages.sorting import sorted_by
 from ganger.api.queries import state_apart
 from ganger.domain.admission.label_selectors import parse_labels, selects
 from ganger.domain.gpus.cards import Gpus, as_number, gpu_amounts

@@ -1,7 +1,12 @@
-"""A long list, a page at a time. The macro of `pager.html` draws the links."""
+"""A long list, sorted and a page at a time. The macro of `pager.html` draws the links.
 
-from collections.abc import Sequence
-from typing import NamedTuple, TypeVar
+The parameter `sort` is the name of a column, with `-` before it for the other direction.
+"""
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import Any, NamedTuple, TypeVar
+
+from ganger.api.errors import bad_value
 
 T = TypeVar("T")
 
@@ -33,3 +38,15 @@ def page_of(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pag
         moves.append(("last", last))
     shown = items[after : after + step]
     return shown, Pager(after, after + len(shown), len(items), moves)
+
+
+def check_order(orders: Collection[str], sort: str) -> None:
+    """Raise BadRequest unless `sort` names one of `orders`."""
+    if sort.removeprefix("-") not in orders:
+        raise bad_value("sort", sort, f"must be one of {', '.join(orders)}, with or without - before it")
+
+
+def sorted_by(rows: Iterable[T], orders: Mapping[str, Callable[[T], Any]], sort: str) -> list[T]:
+    """Equal rows keep their order. Raises BadRequest."""
+    check_order(orders, sort)
+    return sorted(rows, key=orders[sort.removeprefix("-")], reverse=sort.startswith("-"))

@@ -8,8 +8,7 @@ from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
 from ganger.api.clusters import Existing
-from ganger.api.pages.frame import At, PageFrame, page_router
-from ganger.api.pages.live import WHOLE_CLUSTER
+from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
 from ganger.api.pages.paging import page_of
 from ganger.api.queries import state_apart
 from ganger.api.tenants.answers import sight_of

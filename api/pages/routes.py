@@ -10,13 +10,13 @@ from fastapi.responses import RedirectResponse, Response
 from pydantic import BaseModel, Field
 
 from ganger.advising.logged_advice import newest_decisions
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.clusters import AllClusters, Existing, Served
 from ganger.api.concurrency_limits import has_left
 from ganger.api.errors import bad_value
 from ganger.api.pages import find, quota, report, static_files, would_help
-from ganger.api.pages.frame import At, PageFrame, page_router
+from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, followed_subjects, page_router
 from ganger.api.pages.gantt import gantt_part
 from ganger.api.pages.job_list import ORDERS, FirstPage, JobsQuery
 from ganger.api.pages.key_figures import (
@@ -28,11 +28,10 @@ from ganger.api.pages.key_figures import (
 )
 from ganger.api.pages.links import Links
 from ganger.api.pages.lists import LISTED, listing, members_of
-from ganger.api.pages.live import WHOLE_CLUSTER, followed_subjects
 from ganger.api.pages.node_map import map_part
 from ganger.api.pages.nodes import NodesQuery, nodes_page
+from ganger.api.pages.paging import check_order
 from ganger.api.pages.slider import chart_part
-from ganger.api.pages.sorting import check_order
 from ganger.api.pages.story import story_part
 from ganger.api.pages.templating import LATER, with_later_parts
 from ganger.api.pages.would_help import help_part, help_values

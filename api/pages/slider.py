@@ -10,12 +10,18 @@ from functools import partial
 
 from fastapi import Request
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.clusters import Served
 from ganger.api.errors import bad_value
-from ganger.api.pages.chart_views import view_of, view_of_backlog
 from ganger.api.pages.frame import PageFrame
-from ganger.api.pages.timeline_chart import chart_of, column_starts, marks_of, shown_column
+from ganger.api.pages.timeline_chart import (
+    chart_of,
+    column_starts,
+    marks_of,
+    shown_column,
+    view_of,
+    view_of_backlog,
+)
 from ganger.api.pages.words import exact_moment
 from ganger.api.queries import time, under_either_name
 from ganger.history.time_window import GangInTime, TimeWindow, until_now, window_of_log

@@ -1,1 +1,1 @@
-"""Routes: one module for each group of routes."""
+"""The routes of the API. Each module is one group of routes, and `api/app.py` lists them."""

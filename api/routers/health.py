@@ -6,7 +6,7 @@ from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from ganger.api.auth.access import access_of, policy_of
+from ganger.api.access import access_of, policy_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
 from ganger.worker.pool import worker_of

@@ -1,7 +1,8 @@
 """The routes of objects at Kubernetes' paths: create, get, list, watch, replace, patch and delete."""
 
+from collections.abc import Mapping
 from functools import cache, partial
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
@@ -12,26 +13,25 @@ from ganger.api.bodies import MEDIA_TYPES, read_manifest, read_object
 from ganger.api.clusters import Existing, PerhapsNew, Served
 from ganger.api.concurrency_limits import MANY, PastRoute, asks_for_past, slots_of
 from ganger.api.kubernetes import writing
-from ganger.api.kubernetes.body_examples import EXAMPLES
-from ganger.api.kubernetes.deleting import read_options
-from ganger.api.kubernetes.list_options import check_list
 from ganger.api.kubernetes.listing import list_objects
 from ganger.api.kubernetes.patches import JSON_PATCH, PATCH_TYPES, Change, read_patch
 from ganger.api.kubernetes.reading import (
     GetQuery,
     ListQuery,
     Selectors,
+    check_list,
     get_object,
     list_body,
     selection_of,
     view_of,
 )
-from ganger.api.kubernetes.replacing import by_manifest
 from ganger.api.kubernetes.resource import Resource, resources
 from ganger.api.kubernetes.tables import Tables
 from ganger.api.kubernetes.unknown_fields import MODES, UnknownFields, mode_of
 from ganger.api.kubernetes.watch_start import watch_reply
+from ganger.api.kubernetes.writing import by_manifest, read_options
 from ganger.api.schemas import Object, ObjectList, answers
+from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 
 _SCHEMAS = {JSON_PATCH: {"type": "array", "items": {"type": "object"}}}
 """Schemas of bodies that are not objects."""
@@ -41,6 +41,30 @@ GRACE = "0: at once; default: that of the object"
 
 _READ = (400, 404, 410, 422, 429)
 _WRITE = (400, 403, 404, 409, 413, 415, 422)
+
+Get = Annotated[GetQuery, Query()]
+List = Annotated[ListQuery, Query()]
+DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN)]
+Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE)]
+
+# The request bodies in the OpenAPI document. Together they are a gang that starts.
+EXAMPLES: Final[Mapping[Kind, dict[str, Any]]] = {
+    NODE: {
+        "metadata": {"name": "gpu-1"},
+        "status": {"allocatable": {"cpu": "32", "memory": "256Gi", "nvidia.com/gpu": "8", "pods": "110"}},
+    },
+    POD_GROUP: {"metadata": {"name": "train"}, "spec": {"schedulingPolicy": {"gang": {"minCount": 2}}}},
+    POD: {
+        "metadata": {"generateName": "train-"},
+        "spec": {
+            "schedulingGroup": {"podGroupName": "train"},
+            "containers": [
+                {"name": "main", "image": "train:1", "resources": {"limits": {"nvidia.com/gpu": "4"}}}
+            ],
+        },
+    },
+}
+"""Without `apiVersion` and `kind`, which each route adds. The Pod is sent twice, and gets two names."""
 
 
 class WriteQuery(BaseModel):
@@ -63,10 +87,6 @@ class ClearQuery(Selectors):
 
 Clearing = Annotated[ClearQuery, Query()]
 Options = Annotated[WriteQuery, Query()]
-Get = Annotated[GetQuery, Query()]
-List = Annotated[ListQuery, Query()]
-DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN)]
-Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE)]
 
 
 @cache

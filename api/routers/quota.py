@@ -5,7 +5,7 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import PastRoute
 from ganger.api.queries import At, state_apart

@@ -6,12 +6,12 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from msgspec.structs import replace
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute
 from ganger.api.queries import time
 from ganger.api.replies import json_reply
-from ganger.api.routers.overview import Only
+from ganger.api.routers.why import Only
 from ganger.api.schemas import answers
 from ganger.history.times.moments import FORMS
 from ganger.report.projection import projection_of

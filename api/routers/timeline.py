@@ -5,7 +5,7 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.auth.access import access_of
+from ganger.api.access import access_of
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import SlotRoute
 from ganger.api.queries import From, To, edge, under_either_name

@@ -7,8 +7,7 @@ from fastapi.responses import Response
 from pydantic import Field, ValidationError
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.auth.access import access_of, policy_of
-from ganger.api.auth.rights import PathRight
+from ganger.api.access import PathRight, access_of, policy_of
 from ganger.api.bodies import MEDIA_TYPES, read_object
 from ganger.api.clusters import Existing
 from ganger.api.concurrency_limits import has_left, slots_of

@@ -16,8 +16,7 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ganger.api.auth.access import ACCESS, access_of
-from ganger.api.auth.rights import ResourceRight
+from ganger.api.access import ACCESS, ResourceRight, access_of
 from ganger.api.cluster_prefix import KEY
 from ganger.api.errors import status_reply
 from ganger.api.tenants.common_words import WORD

@@ -3,14 +3,13 @@
 import re
 import threading
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Final, Self
 
 import msgspec
 
 from ganger.api.tenants.common_words import WORD, may_be_name
-from ganger.api.tenants.limited_words import LimitedWords
 from ganger.domain.findings.phrase import OF_ANY_NAMESPACE, Ref
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
@@ -22,6 +21,13 @@ _NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
 _OF_KUBELET: Final = re.compile(rb'"by":"kubelet"|"kind":"PodStatus"')
 _MISSING_HERE: Final = re.compile(rb'(?:configmap|secret) \\"([\w.-]+)\\" not found')
 """A kubelet looks for these only in the namespace of the Pod, whose kept fields lack their names."""
+
+WORDS_AT_ONCE: Final = 50_000
+WORDS_AN_EVENT: Final = 32
+"""The new words that a set takes: at once, and with each event after that."""
+
+_LONGEST_WORD: Final = 253
+"""The longest name in Kubernetes. Longer words count as equal if they begin alike."""
 
 
 class _NamingManifest(msgspec.Struct):
@@ -181,3 +187,37 @@ def _words_in(*parts: msgspec.Raw | bytes) -> Iterator[str]:
     """Without most numbers, since each event has a new resourceVersion."""
     text = b" ".join(parts).decode()
     return chain(_NUMBER_AS_NAME.findall(text), (word for word in WORD.findall(text) if not word.isdecimal()))
+
+
+class LimitedWords:
+    """Words, each with the position at which it was last seen. Threads may read while one writes.
+
+    Words over the limit are dropped. Show a word only if the set `has` it, and hide one if it `may_have` it.
+    """
+
+    def __init__(self) -> None:
+        self._seen: dict[str, int] = {}
+        self._room = WORDS_AT_ONCE
+        self._dropped_at: int | None = None
+
+    def add(self, words: Iterable[str], position: int) -> None:
+        """Take the words of one event, the first ones first."""
+        self._room = min(self._room + WORDS_AN_EVENT, WORDS_AT_ONCE)
+        for word in (each[:_LONGEST_WORD] for each in words):
+            is_new = word not in self._seen
+            if is_new and not self._room:
+                self._dropped_at = position
+            else:
+                self._room -= is_new
+                self._seen[word] = position
+
+    def has(self, word: str) -> bool:
+        return word[:_LONGEST_WORD] in self._seen
+
+    def may_have(self, word: str) -> bool:
+        return self._dropped_at is not None or self.has(word)
+
+    def forget_before(self, position: int) -> None:
+        self._seen = {word: last for word, last in self._seen.items() if last >= position}
+        if self._dropped_at is not None and self._dropped_at < position:
+            self._dropped_at = None

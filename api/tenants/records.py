@@ -13,8 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.api.pages.links import PageLink
-from ganger.api.tenants.texts import TextFilter
+from ganger.api.tenants.texts import PageLink, TextFilter
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME, VOLUME_ATTACHMENT
 from ganger.domain.kube.wording import HIDDEN
 

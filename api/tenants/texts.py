@@ -148,3 +148,7 @@ class RefusalFilter(TextFilter):
 
 def _without_names(reference: str) -> str:
     return without_names(reference) if _SUBJECT.fullmatch(reference) else HIDDEN_KEY
+
+
+class PageLink(str):
+    """A link which ganger made. The filter for tenants must tell it from a message that looks like one."""

@@ -4,8 +4,7 @@ import tracemalloc
 
 import pytest
 
-from ganger.api.tenants.limited_words import WORDS_AN_EVENT, WORDS_AT_ONCE, LimitedWords
-from ganger.api.tenants.names import NameIndex
+from ganger.api.tenants.names import WORDS_AN_EVENT, WORDS_AT_ONCE, LimitedWords, NameIndex
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from support.objects.build import node, pod
@@ -38,7 +37,7 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
 def test_huge_texts_take_little_memory_and_only_the_share_of_their_namespace(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch, separator: str
 ) -> None:
-    monkeypatch.setattr("ganger.api.tenants.limited_words.WORDS_AT_ONCE", 100)
+    monkeypatch.setattr("ganger.api.tenants.names.WORDS_AT_ONCE", 100)
     texts = [separator.join(f"w{part}x{number}" for number in range(10_000)) for part in range(3)]
     huge = [
         refused(pod("huge", annotations={"ganger.dev/run-seconds": text.upper()}), text) for text in texts

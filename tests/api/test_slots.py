@@ -13,7 +13,7 @@ from fastapi.testclient import TestClient
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.auth.access import ACCESS, UNRESTRICTED
+from ganger.api.access import ACCESS, UNRESTRICTED
 from ganger.api.concurrency_limits import Slots, has_left
 from ganger.api.errors import TooManyRequests
 from ganger.api.routers import objects

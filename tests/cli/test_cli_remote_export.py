@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ganger.api.auth.access import AccessPolicy
+from ganger.api.access import AccessPolicy
 from ganger.api.auth.token_file import TokenFile
 from ganger.api.clusters import Clusters
 from ganger.domain.kube.times import SECOND

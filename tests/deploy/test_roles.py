@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from starlette.requests import Request
 
-from ganger.api.auth.rights import PathRight, Right
+from ganger.api.access import PathRight, Right
 from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS, access_rules
 from ganger.domain.kube.kinds import KINDS
 from ganger.record.resources import RESOURCES

@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from ganger.api.monitoring.recorder_probes import why_not_ready
+from ganger.api.monitoring.metrics_port import why_not_ready
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.policy import GpuPolicy

@@ -4,7 +4,7 @@ from io import BytesIO
 
 import pytest
 
-from ganger.api.metrics import Metrics
+from ganger.api.monitoring.metrics import Metrics
 from ganger.cli.text.why import render_why
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import kind_named

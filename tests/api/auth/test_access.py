@@ -13,7 +13,7 @@ from starlette.datastructures import Headers
 from starlette.types import Message
 
 from ganger.api.app import create_app
-from ganger.api.auth.long_answers import RECHECK_US
+from ganger.api.auth.guard import RECHECK_US
 from ganger.api.auth.rules import OPEN_PATHS, QUESTIONS_BY_POST, access_rules
 from ganger.store.errors import StoreError
 from support.objects.build import node, pod

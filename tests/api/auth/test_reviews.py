@@ -8,9 +8,8 @@ from typing import Any
 
 import pytest
 
-from ganger.api.auth.access import AccessPolicy
-from ganger.api.auth.recent_answers import RecentAnswers
-from ganger.api.auth.reviews import ACCESS_REVIEWS, KEEP_US, TOKEN_REVIEWS, Reviews
+from ganger.api.access import AccessPolicy
+from ganger.api.auth.reviews import ACCESS_REVIEWS, KEEP_US, TOKEN_REVIEWS, RecentAnswers, Reviews
 from ganger.api.auth.securing import open_policy
 from ganger.api.auth.server_options import ServerOptions
 from ganger.sources.api_server.errors import ClusterError

@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.api.kubernetes.selectors import parse_fields, parse_labels, selects_fields
+from ganger.api.kubernetes.listing import parse_fields, parse_labels, selects_fields
 from ganger.domain.admission.label_selectors import selects
 from ganger.domain.errors import BadRequest
 

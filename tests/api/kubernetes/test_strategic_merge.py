@@ -5,8 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.kubernetes.merge_keys import rules_of
-from ganger.api.kubernetes.strategic_merge import strategic_merge
+from ganger.api.kubernetes.strategic_merge import rules_of, strategic_merge
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import NODE, POD, POD_DISRUPTION_BUDGET, POD_GROUP, Kind
 

@@ -10,9 +10,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from ganger.api.clusters import Clusters, Served
-from ganger.api.kubernetes.listing import Selection, list_objects
+from ganger.api.kubernetes.listing import Selection, list_objects, parse_fields, parse_labels
 from ganger.api.kubernetes.resource import Resource, resources
-from ganger.api.kubernetes.selectors import parse_fields, parse_labels
 from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch
 from ganger.api.log_stream import Tail
 from ganger.domain.kube.kinds import KINDS, POD

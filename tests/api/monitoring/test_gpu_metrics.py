@@ -6,7 +6,7 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
 
-from ganger.api.monitoring import gpu_metrics
+from ganger.api.monitoring import job_metrics as gpu_metrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND

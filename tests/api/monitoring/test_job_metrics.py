@@ -8,8 +8,8 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
 
-from ganger.api.auth.access import AccessPolicy
-from ganger.api.monitoring import low_priority
+from ganger.api.access import AccessPolicy
+from ganger.api.monitoring import job_metrics as low_priority
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND

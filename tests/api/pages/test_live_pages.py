@@ -11,7 +11,7 @@ from uuid import uuid4
 import pytest
 from playwright.sync_api import Browser, Page, Request, Route, expect
 
-from ganger.api.pages.live import followed_subjects
+from ganger.api.pages.frame import followed_subjects
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
 from ganger.record.writer import RecordWriter

@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.pages.report_chart import gpu_chart
-from ganger.api.pages.report_table import GROUPS
+from ganger.api.pages.report import GROUPS, gpu_chart
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.gpus_in_time import series_of

@@ -13,7 +13,7 @@ from fastapi.responses import HTMLResponse, JSONResponse, Response, StreamingRes
 from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
-from ganger.api.auth.access import ACCESS, UserAccess
+from ganger.api.access import ACCESS, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common
@@ -527,7 +527,7 @@ def _owned(manifest: Manifest, names: Iterable[str]) -> Manifest:
 def test_names_stay_hidden_when_a_namespace_has_too_many_words(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.api.tenants.limited_words.WORDS_AT_ONCE", 100)
+    monkeypatch.setattr("ganger.api.tenants.names.WORDS_AT_ONCE", 100)
     many = [f"zzjob-{number}" for number in range(300)]
     theirs = _owned(pod("zzholder", cpu="6", node="n1", namespace=THEIRS), many)
     record = Advising(api.served.cluster.log.store, node("n1"), theirs)

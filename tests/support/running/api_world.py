@@ -7,8 +7,8 @@ import httpx2
 from fastapi import FastAPI
 from fastapi.testclient import TestClient
 
+from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
-from ganger.api.auth.access import AccessPolicy
 from ganger.api.clusters import Clusters, Served
 from ganger.api.concurrency_limits import AllSlots
 from ganger.store.engine import Store

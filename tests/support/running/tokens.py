@@ -5,7 +5,7 @@ from typing import Any
 
 import yaml
 
-from ganger.api.auth.access import AccessPolicy
+from ganger.api.access import AccessPolicy
 from ganger.api.auth.token_file import TokenFile
 from support.running.api_world import Api
 
