@@ -1,6 +1,10 @@
-"""Reads and writes the row that says where a stream begins. `beginnings.py` has what a beginning is."""
+"""Reads and writes the rows that say where a stream begins: in a longer log, or as a fork of another stream.
+
+`beginnings.py` has what a beginning is.
+"""
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
 import msgspec
 from sqlalchemy import Connection, insert, select
@@ -8,7 +12,7 @@ from sqlalchemy import Connection, insert, select
 from ganger.domain.errors import CorruptLog
 from ganger.store.beginnings import Start
 from ganger.store.chain import Head
-from ganger.store.tables import beginnings, streams
+from ganger.store.tables import beginnings, origins, streams
 
 _OF_STREAM = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
 
@@ -54,3 +58,27 @@ def write_start(
             carried=None if checksums is None else msgspec.msgpack.encode(checksums),
         )
     )
+
+
+class Origin(NamedTuple):
+    """The last common event: its `position` in the stream `parent`, and its `hash` there."""
+
+    parent: str
+    position: int
+    hash: bytes
+
+
+def read_origin(connection: Connection, stream: str) -> Origin | None:
+    """The origin of `stream`; None if it is not a fork."""
+    query = (
+        select(origins.c.parent, origins.c.position, origins.c.hash)
+        .join(streams, streams.c.id == origins.c.stream_id)
+        .where(streams.c.name == stream)
+    )
+    row = connection.execute(query).one_or_none()
+    return None if row is None else Origin._make(row)
+
+
+def write_origin(connection: Connection, stream_id: int, origin: Origin) -> None:
+    """Write the origin of a stream."""
+    connection.execute(insert(origins).values(stream_id=stream_id, **origin._asdict()))

@@ -18,12 +18,12 @@ from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
-from ganger.store.databases.older_schema import read_as_upgraded
 from ganger.store.databases.sqlite import SQLite, is_protected, prepare_file
 from ganger.store.disks import is_disk_full
 from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
 from ganger.store.rows import Rows
+from ganger.store.schema_revision import read_as_upgraded
 from ganger.store.stream_reader import StreamReader
 
 log = logging.getLogger("ganger.store")

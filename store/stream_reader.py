@@ -6,10 +6,9 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
 
-from ganger.store.beginning_rows import read_checksums, read_start
+from ganger.store.beginning_rows import read_checksums, read_origin, read_start
 from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
-from ganger.store.fork_origins import read_origin
 from ganger.store.retention.stored_lines import unpacked
 from ganger.store.rows import KeyUse
 from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects

@@ -10,11 +10,10 @@ from sqlalchemy import func, select
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chain
-from ganger.store.beginning_rows import read_checksums, read_start
+from ganger.store.beginning_rows import read_checksums, read_origin, read_start
 from ganger.store.beginnings import checksum_of
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
 from ganger.store.errors import StoreDamaged
-from ganger.store.fork_origins import read_origin
 from ganger.store.log import EventLog
 from ganger.store.tables import events, objects, streams, subjects
 

@@ -5,13 +5,12 @@ validation (Invalid, with all errors), conflicts (NotFound, AlreadyExists, Confl
 come before validation. The caller passes time and uid.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Literal, Protocol
 
 import msgspec
 
 from ganger.domain.admission import groups
-from ganger.domain.admission import not_modelled as scope
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, ObjectMeta
@@ -22,15 +21,20 @@ from ganger.domain.admission.faults import refusal
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube import kinds
-from ganger.domain.kube.kinds import Kind, kind_of
+from ganger.domain.kube.kinds import POD, Kind, kind_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.versions.alpha_groups import as_current
 from ganger.domain.state.objects import TERMINAL_PHASES, PriorityClassFacts
+from ganger.domain.state.stored_manifests import RUN_SECONDS, can_run_for
 
 UNKNOWN_FIELD = "unknown field "
 """The beginning of the warning for a field that Kubernetes does not have."""
 
 Change = Literal["created", "configured", "unchanged"]
+
+IGNORED_IN_POD_SPEC = {
+    "runtimeClassName": "ganger has no RuntimeClasses; set overhead and nodeSelector in the Pod"
+}
 
 
 class AdmissionView(OtherObjects, Protocol):
@@ -320,4 +324,17 @@ def _refuse(kind: Kind, given: ObjectMeta, faults: list[FieldError]) -> None:
 
 def _warnings(kind: Kind, made: Struct, complete: Mapping[str, Any]) -> tuple[str, ...]:
     unknown = [f'{UNKNOWN_FIELD}"{path}"' for path in sorted(unknown_fields(made))]
-    return (*unknown, *scope.notes(kind, complete))
+    return (*unknown, *_notes_on_ignored(kind, complete))
+
+
+def _notes_on_ignored(kind: Kind, manifest: Mapping[str, Any]) -> Iterator[str]:
+    """A warning for each field of `manifest` that has no effect."""
+    if kind is not POD:
+        return
+    seconds = (manifest["metadata"].get("annotations") or {}).get(RUN_SECONDS)
+    if seconds is not None and not can_run_for(seconds):
+        path = f"metadata.annotations[{RUN_SECONDS}]"
+        yield f'{path}: "{seconds}" is ignored: must be a whole number of seconds with at most ten digits'
+    for field, why in IGNORED_IN_POD_SPEC.items():
+        if (manifest.get("spec") or {}).get(field):
+            yield f"spec.{field}: ignored: {why}"

@@ -1,7 +1,10 @@
-"""Pods: defaults and validation.
+"""Pods: defaults, validation, and which fields an update may change.
 
 Source: Kubernetes 1.37, pkg/apis/core/v1/defaults.go and pkg/apis/core/validation.
 """
+
+from collections.abc import Sequence
+from typing import Any
 
 from ganger.domain.admission import faults, names, resources
 from ganger.domain.admission.affinity import affinity_faults, spread_faults
@@ -9,13 +12,20 @@ from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import (
     Container,
     ContainerPort,
+    PersistentVolumeClaimSpec,
     Pod,
+    PodResourceClaim,
     PodSchedulingGroup,
     PodSpec,
     PodStatus,
+    ResourceClaim,
     ResourceRequirements,
+    Toleration,
+    VolumeSource,
 )
-from ganger.domain.admission.claims.of_pods import pod_claim_faults, pod_volume_faults, used_claim_faults
+from ganger.domain.admission.claims.checks import Faults, items_at, optional_name, required_name, unique
+from ganger.domain.admission.claims.volume_claims import claim_spec_faults
+from ganger.domain.admission.claims.volumes import source_faults, sources_in
 from ganger.domain.admission.taints import toleration_faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import POD
@@ -31,6 +41,13 @@ MAX_INT32 = 2**31 - 1
 _RESTART_POLICIES = ("Always", "OnFailure", "Never")
 _PROTOCOLS = ("SCTP", "TCP", "UDP")
 _MAX_PORT = 65535
+
+FIXED = (
+    "pod updates may not change fields other than `spec.containers[*].image`,"
+    "`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to "
+    "existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was "
+    "previously negative)"
+)
 
 
 def set_defaults(pod: Pod) -> None:
@@ -112,7 +129,7 @@ def _default_pod_requests(spec: PodSpec) -> None:
 
 
 def _spec_faults(spec: PodSpec) -> list[FieldError]:
-    found = [*pod_volume_faults(spec), *pod_claim_faults(spec), *_containers_faults(spec)]
+    found = [*_pod_volume_faults(spec), *_pod_claim_faults(spec), *_containers_faults(spec)]
     if spec.resources is not None:
         found += resources.pod_level_faults("spec.resources", spec.resources)
     if spec.restart_policy not in _RESTART_POLICIES:
@@ -155,7 +172,7 @@ def _containers_faults(spec: PodSpec) -> list[FieldError]:
     for path, container in containers_with_paths(spec):
         found += _container_faults(path, container, taken)
         if container.resources is not None and container.resources.claims:
-            found += used_claim_faults(f"{path}.resources.claims", container.resources.claims, spec)
+            found += _used_claim_faults(f"{path}.resources.claims", container.resources.claims, spec)
         for index, port in enumerate(container.ports or ()):
             found += _port_faults(f"{path}.ports[{index}]", port, host_network=bool(spec.host_network))
             if port.host_port and path.startswith("spec.containers"):
@@ -243,3 +260,164 @@ def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:
     if name is None:
         return [faults.invalid(path, None, "must specify one of: `podGroupName`")]
     return [faults.invalid(path, name, text) for text in names.subdomain(name)]
+
+
+# Which fields of a Pod an update may change: images, a deadline, more tolerations, fewer gates.
+#
+# Source: Kubernetes 1.37, pkg/apis/core/validation, ValidatePodUpdate.
+
+
+def pod_update_faults(pod: Pod, old: Pod) -> list[FieldError]:
+    """All errors in an update of the Pod `old` to `pod`, which is complete."""
+    new, before = pod.asked, old.asked
+    found = meta.meta_update_faults(pod.meta, old.meta)
+    found += _added_gates(new, before)
+    for field in ("containers", "init_containers"):
+        if len(getattr(new, field) or ()) != len(getattr(before, field) or ()):
+            path = "spec.containers" if field == "containers" else "spec.initContainers"
+            found.append(faults.forbidden(path, "pod updates may not add or remove containers"))
+            return found
+    for path, container in containers_with_paths(new):
+        if not container.image:
+            found.append(faults.required(f"{path}.image"))
+    found += _deadline_update_faults(new.active_deadline_seconds, before.active_deadline_seconds)
+    found += _toleration_update_faults(new.tolerations or [], before.tolerations or [])
+    found += _node_selector_update_faults(new, before)
+    if _fixed(new, before) != _fixed(before, before):
+        found.append(faults.forbidden("spec", FIXED))
+    return found
+
+
+def _added_gates(new: PodSpec, old: PodSpec) -> list[FieldError]:
+    known = {gate.name for gate in old.scheduling_gates or ()}
+    return [
+        faults.forbidden(
+            f"spec.schedulingGates[{index}].name",
+            f"only deletion is allowed, but found new scheduling gate '{gate.name or ''}'",
+        )
+        for index, gate in enumerate(new.scheduling_gates or ())
+        if gate.name not in known
+    ]
+
+
+def _deadline_update_faults(new: int | None, old: int | None) -> list[FieldError]:
+    path = "spec.activeDeadlineSeconds"
+    if new is None:
+        if old is None:
+            return []
+        return [faults.invalid(path, None, "must not update from a positive integer to nil value")]
+    if not 0 <= new <= MAX_INT32:
+        return [faults.not_between(path, new, 0, MAX_INT32)]
+    if old is not None and new > old:
+        return [faults.invalid(path, new, "must be less than or equal to previous value")]
+    return []
+
+
+def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleration]) -> list[FieldError]:
+    """Tolerations may be added, and the seconds of existing ones may change."""
+    found: list[FieldError] = []
+    kept = [_without_seconds(toleration) for toleration in new]
+    if any(_without_seconds(toleration) not in kept for toleration in old):
+        found.append(
+            faults.forbidden(
+                "spec.tolerations", "existing toleration can not be modified except its tolerationSeconds"
+            )
+        )
+    for index, toleration in enumerate(new):
+        found += toleration_faults(f"spec.tolerations[{index}]", toleration)
+    return found
+
+
+def _without_seconds(toleration: Toleration) -> tuple[str, str, str, str]:
+    return (
+        toleration.key or "",
+        toleration.operator or "Equal",
+        toleration.value or "",
+        toleration.effect or "",
+    )
+
+
+def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
+    """The node selector of a gated Pod may only get more labels."""
+    if not old.scheduling_gates or new.node_selector == old.node_selector:
+        return []
+    added = new.node_selector or {}
+    if all(added.get(key) == value for key, value in (old.node_selector or {}).items()):
+        return names.labels("spec.nodeSelector", added)
+    text = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
+    return [faults.invalid("spec.nodeSelector", added, text)]
+
+
+def _fixed(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
+    """The part of `spec` that no update of `old` may change, as plain data."""
+    fixed = spec.dump(unknown=False)
+    for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
+        fixed.pop(name, None)
+    for container in (*fixed.get("containers", ()), *fixed.get("initContainers", ())):
+        container.pop("image", None)
+    if (old.termination_grace_period_seconds or 0) < 0 and spec.termination_grace_period_seconds == 1:
+        fixed["terminationGracePeriodSeconds"] = old.termination_grace_period_seconds
+    if old.scheduling_gates:
+        fixed.pop("nodeSelector", None)
+        if old.affinity is None or old.affinity.node_affinity is None:
+            _drop_node_affinity(fixed)
+    return fixed
+
+
+def _drop_node_affinity(fixed: dict[str, Any]) -> None:
+    affinity = fixed.get("affinity", {})
+    affinity.pop("nodeAffinity", None)
+    if not affinity:
+        fixed.pop("affinity", None)
+
+
+# Validates the volumes and resource claims of a Pod.
+
+
+def _pod_volume_faults(spec: PodSpec) -> Faults:
+    if not spec.volumes:
+        return
+    for at, volume in items_at("spec.volumes", spec.volumes):
+        yield from source_faults(at, sources_in(volume, VolumeSource))
+        if volume.ephemeral is not None and (template := volume.ephemeral.volume_claim_template) is not None:
+            claim = template.spec or PersistentVolumeClaimSpec()
+            yield from claim_spec_faults(f"{at}.ephemeral.volumeClaimTemplate.spec", claim)
+        yield from required_name(f"{at}.name", volume.name, names.label)
+    yield from unique("spec.volumes", [volume.name for volume in spec.volumes], ".name")
+
+
+def _pod_claim_faults(spec: PodSpec) -> Faults:
+    if not spec.resource_claims:
+        return
+    for at, claim in items_at("spec.resourceClaims", spec.resource_claims):
+        yield from required_name(f"{at}.name", claim.name, names.label)
+        yield from _reference_faults(at, claim)
+    yield from unique("spec.resourceClaims", [claim.name for claim in spec.resource_claims], ".name")
+
+
+def _used_claim_faults(path: str, used: Sequence[ResourceClaim], spec: PodSpec) -> Faults:
+    """The errors in the claims that a container uses: they must be claims of its Pod."""
+    known = sorted({claim.name for claim in spec.resource_claims or () if claim.name})
+    for at, claim in items_at(path, used):
+        if not claim.name:
+            yield faults.required(at)
+        elif claim.name not in known:
+            listed = f": {', '.join(known)}" if known else " which is empty"
+            yield faults.not_found(
+                at, claim.name, f"must be one of the names in pod.spec.resourceClaims{listed}"
+            )
+    yield from unique(path, [f"{each.name}/{each.request}" if each.request else each.name for each in used])
+
+
+def _reference_faults(path: str, claim: PodResourceClaim) -> Faults:
+    name, template = claim.resource_claim_name, claim.resource_claim_template_name
+    shown = {"Name": claim.name or "", "ResourceClaimName": name, "ResourceClaimTemplateName": template}
+    if name is None and template is None:
+        yield faults.invalid(
+            path, shown, "must specify one of: `resourceClaimName`, `resourceClaimTemplateName`"
+        )
+    if name is not None and template is not None:
+        text = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
+        yield faults.invalid(path, shown, text)
+    yield from optional_name(f"{path}.resourceClaimName", name, names.subdomain)
+    yield from optional_name(f"{path}.resourceClaimTemplateName", template, names.subdomain)

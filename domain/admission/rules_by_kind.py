@@ -5,7 +5,8 @@ from typing import Any, Generic, TypeVar
 
 import msgspec
 
-from ganger.domain.admission import budgets, groups, nodes, pod_updates, pods, priority, workloads
+from ganger.domain.admission import budgets, groups, nodes, pods, priority, workloads
+from ganger.domain.admission import pods as pod_updates
 from ganger.domain.admission import priority_classes as classes
 from ganger.domain.admission.api_types import resource, storage
 from ganger.domain.admission.api_types.core import Namespace, Node, Pod

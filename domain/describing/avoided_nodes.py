@@ -8,7 +8,7 @@ from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices, skipped_by
 from ganger.domain.state.gpu.closures import DEVICE_ERROR
-from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
+from ganger.domain.state.gpu.part import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State

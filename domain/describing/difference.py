@@ -12,10 +12,10 @@ import msgspec
 from ganger.domain.admission.configuration.write import configuration_of
 from ganger.domain.describing.changed_fields import binding_fields
 from ganger.domain.describing.figures import LogMoment
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import written
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.kube.wording import compressed
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Condition, Group, NodeRecord, Pod, StoredObject
 from ganger.domain.state.state import State
 

@@ -7,7 +7,7 @@ from ganger.domain.errors import PluginError
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,

@@ -1,10 +1,14 @@
-"""The DeviceClasses, ResourceSlices, ResourceClaims, templates and DeviceTaintRules of a cluster."""
+"""The DeviceClasses, ResourceSlices, ResourceClaims, templates and DeviceTaintRules of a cluster.
 
-from collections.abc import Iterator, Mapping
-from typing import Any
+`DeviceUsage` says which claims hold which devices.
+"""
 
-from ganger.domain.devices.device import Device
-from ganger.domain.devices.device_usage import DeviceUsage
+from collections.abc import Hashable, Iterator, Mapping
+from fractions import Fraction
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from ganger.domain.devices.allocations import AllocatedDevice, Allocation, DeviceId
 from ganger.domain.devices.pools import Pools
 from ganger.domain.devices.resource_claims import (
     ClaimedDevices,
@@ -16,10 +20,13 @@ from ganger.domain.devices.resource_claims import (
 )
 from ganger.domain.devices.resource_slices import (
     NOT_UNDERSTOOD,
+    Device,
     DeviceTaintRuleFacts,
+    PoolId,
     resource_slice_facts,
     taint_rule_facts,
 )
+from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.taints import Taint, taint_of
 
 CLASS_RESOURCE_PREFIX = "deviceclass.resource.kubernetes.io/"
@@ -119,3 +126,73 @@ class DeviceObjects:
         copied.taint_rules = dict(self.taint_rules)
         copied.not_understood = self.not_understood
         return copied
+
+
+class DeviceHolder(NamedTuple):
+    claim: str
+    allocated: AllocatedDevice
+
+
+class PoolUsage:
+    """The holders of the allocated devices of one pool, by the name of the device. It never changes."""
+
+    def __init__(self, holders: dict[str, tuple[DeviceHolder, ...]]) -> None:
+        self.holders = holders
+
+    @cached_property
+    def pattern(self) -> Hashable:
+        """What is taken, without the names of the pool and of the claims."""
+        return frozenset(
+            (name, *((bool(one.share_id), one.consumed_capacity) for _, one in holders))
+            for name, holders in self.holders.items()
+        )
+
+
+_UNUSED = PoolUsage({})
+
+
+class DeviceUsage:
+    """The allocated devices. Admin access holds no device.
+
+    With a `base` it starts as that, and keeps only its own changes. So a cycle copies nothing of the cluster.
+    """
+
+    def __init__(self, base: "DeviceUsage | None" = None) -> None:
+        self._base = base
+        self._pools: dict[PoolId, PoolUsage] = {}
+
+    def copy(self) -> "DeviceUsage":
+        copied = DeviceUsage(self._base)
+        copied._pools = dict(self._pools)
+        return copied
+
+    def of_pool(self, pool: PoolId) -> PoolUsage:
+        return self._pools.get(pool) or (_UNUSED if self._base is None else self._base.of_pool(pool))
+
+    def holders(self, device: DeviceId) -> tuple[DeviceHolder, ...]:
+        """One entry for a whole device, or one for each share, in no fixed order."""
+        return self.of_pool(device.pool_id).holders.get(device.name, ())
+
+    def consumed(self, device: DeviceId, capacity: str) -> Fraction:
+        """How much of a capacity the shares of `device` have."""
+        shares = (dict(holder.allocated.consumed_capacity) for holder in self.holders(device))
+        return sum((parse_quantity(share.get(capacity, 0)) for share in shares), Fraction())
+
+    def add(self, claim: str, allocation: Allocation) -> None:
+        for one in allocation.devices:
+            if not one.admin_access:
+                self._set(one.device_id, (*self.holders(one.device_id), DeviceHolder(claim, one)))
+
+    def remove(self, claim: str, allocation: Allocation) -> None:
+        for one in allocation.devices:
+            left = tuple(holder for holder in self.holders(one.device_id) if holder.claim != claim)
+            self._set(one.device_id, left)
+
+    def _set(self, device: DeviceId, holders: tuple[DeviceHolder, ...]) -> None:
+        changed = {**self.of_pool(device.pool_id).holders, device.name: holders}
+        if not holders:
+            del changed[device.name]
+        if changed or self._base is not None:
+            self._pools[device.pool_id] = PoolUsage(changed)
+        else:
+            self._pools.pop(device.pool_id, None)

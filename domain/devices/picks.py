@@ -1,15 +1,16 @@
-"""The devices that a search has chosen so far, and the rules for choosing one more.
+"""The devices that a search has chosen so far, the rules for choosing one more, and the allocation.
 
 Each rule returns an obstacle or None. So the allocator and its explanation use the same rules.
 """
 
-from collections.abc import Iterable
+import hashlib
+from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
-from typing import NamedTuple
+from math import ceil
+from typing import Any, NamedTuple
 
-from ganger.domain.devices.device import CounterId, Device
-from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.allocations import AllocatedDevice, Allocation
+from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.obstacles import (
     CapacityShort,
     ConstraintBroken,
@@ -21,12 +22,13 @@ from ganger.domain.devices.obstacles import (
     ShareNotAllowed,
 )
 from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFacts
-from ganger.domain.devices.resource_slices import PoolId
+from ganger.domain.devices.resource_slices import CounterId, Device, PoolId
 from ganger.domain.devices.selection import selector_answer
-from ganger.domain.devices.shares import consumption
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.quantities import parse_quantity, quantity_like
+from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Term, equality
+from ganger.domain.kube.quantities import canonical_quantity, parse_quantity, quantity_like
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
+from ganger.domain.kube.uids import uid_text
 
 _SELECTOR_STEPS = 10
 """So many steps of a selector take about as long as one step of a search."""
@@ -181,3 +183,78 @@ class DevicePicks:
             for counter, amount in (consumed for one in allocated for consumed in one.counters):
                 free[counter] -= amount
         return self._counters[device.id.pool_id]
+
+
+# The allocation that the picks of a search come to.
+
+
+def allocation_for(claim: str, picks: Iterable[DevicePick], node: str) -> Allocation:
+    """The allocation of the claim with the key `claim`, from a solution for `node`."""
+    own = [pick for pick in picks if pick.claim.key == claim]
+    return Allocation(
+        devices=tuple(map(_allocated, own)), node_selector=_node_selector([pick.device for pick in own], node)
+    )
+
+
+def _allocated(pick: DevicePick) -> AllocatedDevice:
+    device = pick.device
+    share = pick.share if device.shared else {}
+    return AllocatedDevice(
+        request=pick.request.name,
+        driver=device.id.driver,
+        pool=device.id.pool,
+        device=device.id.name,
+        admin_access=pick.request.admin_access,
+        share_id=_share_id(pick) if device.shared else None,
+        consumed_capacity=tuple((name, amount) for name, amount in share.items() if amount is not None),
+        binding_conditions=tuple(device.manifest.get("bindingConditions") or ()),
+        binding_failure_conditions=tuple(device.manifest.get("bindingFailureConditions") or ()),
+    )
+
+
+def _share_id(pick: DevicePick) -> str:
+    """Kubernetes takes a random UUID. This one is the same in every replay."""
+    share = f"{pick.claim.key} {pick.request.name} {pick.device.id}"
+    return uid_text(hashlib.sha256(share.encode()).digest()[:16])
+
+
+def _node_selector(devices: Sequence[Device], node: str) -> tuple[Term, ...] | None:
+    """The nodes which can use all of `devices`. The API allows one term in the selector of each."""
+    if any(device.reach.node_name or device.manifest.get("bindsToNode") for device in devices):
+        return (Term(labels=(), fields=(equality(NODE_NAME_FIELD, node),)),)
+    terms = [term for device in devices for term in device.reach.selector or ()]
+    labels = tuple(dict.fromkeys(one for term in terms for one in term.labels))
+    fields = tuple(dict.fromkeys(one for term in terms for one in term.fields))
+    return (Term(labels, fields),) if terms else None
+
+
+# How much of the capacity of a device a request consumes. Source: KEP-5075.
+
+
+def consumption(capacity: Mapping[str, Any], requested: str | None) -> str | None:
+    """The quantity that a share takes of one `capacity`; None if its `requestPolicy` forbids the request.
+
+    A request is rounded up to what the policy allows. Without one, a share takes the default, or else all.
+    """
+    policy = capacity.get("requestPolicy") or {}
+    if requested is None:
+        default = policy.get("default")
+        return canonical_quantity(capacity.get("value") or 0 if default is None else default)
+    if values := policy.get("validValues"):
+        enough = (value for value in values if parse_quantity(value) >= parse_quantity(requested))
+        return min(map(canonical_quantity, enough), key=parse_quantity, default=None)
+    if valid_range := policy.get("validRange"):
+        return _in_range(valid_range, requested)
+    return canonical_quantity(requested)
+
+
+def _in_range(valid_range: Mapping[str, Any], requested: str) -> str | None:
+    least, step, most = valid_range.get("min") or 0, valid_range.get("step") or 0, valid_range.get("max")
+    above = parse_quantity(requested) - parse_quantity(least)
+    if above < 0:
+        rounded = canonical_quantity(least)
+    elif size := parse_quantity(step):
+        rounded = quantity_like(parse_quantity(least) + ceil(above / size) * size, step)
+    else:
+        rounded = canonical_quantity(requested)
+    return rounded if most is None or parse_quantity(rounded) <= parse_quantity(most) else None

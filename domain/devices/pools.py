@@ -12,8 +12,14 @@ from typing import Any, NamedTuple, TypeAlias
 import msgspec
 
 from ganger.domain.devices.allocations import DeviceId
-from ganger.domain.devices.device import CounterId, Device, counters_of
-from ganger.domain.devices.resource_slices import PoolId, ResourceSliceFacts, reach_of
+from ganger.domain.devices.resource_slices import (
+    CounterId,
+    Device,
+    PoolId,
+    ResourceSliceFacts,
+    counters_of,
+    reach_of,
+)
 from ganger.domain.kube.node_facts import NodeFacts
 
 AttributeNames: TypeAlias = frozenset[str] | None

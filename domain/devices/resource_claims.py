@@ -1,4 +1,4 @@
-"""What scheduling reads of ResourceClaims, of their templates and of DeviceClasses."""
+"""What scheduling reads of ResourceClaims, their templates, DeviceClasses, and the claims that Pods name."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -12,6 +12,9 @@ from ganger.domain.kube.taints import Toleration, toleration_of
 
 EXTENDED_RESOURCE_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 DELETE_PROTECTION = "resource.kubernetes.io/delete-protection"
+
+ENTRY_ANNOTATION = "resource.kubernetes.io/pod-claim-name"
+"""On a claim that was made from a template: the name of the entry for which it was made."""
 
 
 class DeviceClassFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
@@ -196,3 +199,31 @@ def _consumer(manifest: Mapping[str, Any]) -> ClaimConsumer:
         name=manifest.get("name") or "",
         uid=manifest.get("uid") or "",
     )
+
+
+# The ResourceClaims that a Pod or a PodGroup names.
+
+
+class ClaimEntry(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """An entry of `spec.resourceClaims`, which names either a `claim` or a `template`.
+
+    An entry of a Pod means the claim of its PodGroup if that has an equal entry.
+    """
+
+    name: str
+    claim: str | None = None
+    template: str | None = None
+
+
+def claim_entries(spec: Mapping[str, Any]) -> tuple[ClaimEntry, ...]:
+    """The entries in the `spec` of a Pod or a PodGroup."""
+    return tuple(
+        ClaimEntry(one.get("name") or "", one.get("resourceClaimName"), one.get("resourceClaimTemplateName"))
+        for one in spec.get("resourceClaims") or ()
+    )
+
+
+def generated_claims(status: Mapping[str, Any]) -> dict[str, str | None]:
+    """The names of the claims that were made from templates, by entry. None means that it needs no claim."""
+    made = status.get("resourceClaimStatuses") or ()
+    return {one.get("name") or "": one.get("resourceClaimName") for one in made}

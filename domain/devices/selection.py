@@ -3,7 +3,7 @@
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.cel.view import DeviceView, device_view
-from ganger.domain.devices.device import Device
+from ganger.domain.devices.resource_slices import Device
 
 _KEPT_ANSWERS = 32
 

@@ -5,12 +5,11 @@ from dataclasses import dataclass
 from itertools import takewhile
 
 from ganger.domain.devices.allocator import MAX_STEPS, AllocationError, DeviceSearch
-from ganger.domain.devices.device import Device
-from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.obstacles import DeviceObstacle
 from ganger.domain.devices.picks import DevicePick, DevicePicks
 from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFacts
+from ganger.domain.devices.resource_slices import Device
 from ganger.domain.kube.node_facts import NodeFacts
 
 

@@ -6,8 +6,8 @@ import msgspec
 
 from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
-from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
 
 
 class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):

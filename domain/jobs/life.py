@@ -1,14 +1,17 @@
-"""The stages of a job, the moves between them, and the wait that follows.
+"""The stages of a job, the moves between them, its wait, and how many Pods it needs to count as started.
 
 A job waits from its creation to its first start. It can fall back to an earlier stage, as after a preemption,
 but that begins no second wait. Each Job of a CronJob, and each start of a service from zero, is another life.
 """
 
 import enum
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
 import msgspec
+
+from ganger.domain.state.group_forest import Tree
+from ganger.domain.state.objects import POD_GROUP
 
 
 class Stage(enum.IntEnum):
@@ -101,3 +104,20 @@ def stage_of(needs: int, on_nodes: int, running: int, *, is_held: bool = False) 
     if is_held and on_nodes < needs:
         return Stage.QUEUED
     return Stage.RUNNING if running >= needs else Stage.STARTING if on_nodes >= needs else Stage.SCHEDULING
+
+
+def fewest_pods(tree: Tree) -> int:
+    """The fewest Pods with which `tree` has its minimum."""
+    return pods_lacking(tree, lambda _: 0)
+
+
+def pods_lacking(tree: Tree, members: Callable[[str], int]) -> int:
+    """How many more Pods `tree` needs at least, if `members` gives their number for the key of each PodGroup.
+
+    A composite takes the groups that lack the fewest. A group that does not exist yet lacks one Pod.
+    """
+    needs = max(tree.group.min_count, 1)
+    if tree.group.kind == POD_GROUP:
+        return max(needs - members(tree.group.key), 0)
+    below = sorted(pods_lacking(child, members) for child in tree.children)[:needs]
+    return sum(below) + needs - len(below)

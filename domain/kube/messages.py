@@ -1,7 +1,9 @@
-"""Kubernetes' texts about groups, byte for byte.
+"""Kubernetes' texts about groups and about Pods that fit on no node, byte for byte.
 
 Source: kube-scheduler 1.37.2, plugin GangScheduling, the PodGroup cycle and its preemption.
 """
+
+from collections.abc import Mapping
 
 UNSCHEDULABLE = "pod group is unschedulable"
 """The start of a group's message if no Pod was tried, or none was the reason (`flagged`)."""
@@ -18,6 +20,16 @@ NOT_HELPFUL = "Preemption is not helpful for scheduling"
 DEALLOCATED = "deallocation of ResourceClaim completed"
 ONGOING = "ongoing preemption on nominated nodes"
 VICTIM_ENDS = "not eligible due to a terminating pod on the nominated node."
+
+HELD_ROOM_MESSAGE = "Room that is held for another job counts as used."
+"""ganger's own, in the condition of a refused Pod."""
+AVOIDED_NODES_MESSAGE = "Nodes that are avoided because they refused Pods count as full."
+"""ganger's own, too."""
+NEEDED_MEMBER = "a member that belongs to the minimum, such as the head or index 0, does not fit"
+RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another gang can use its nodes"
+"""The Event on such a Pod, in place of `preempted_by`."""
+
+NO_NODES = "no nodes available to schedule pods"
 
 
 def found_for_group(victims: int) -> str:
@@ -48,15 +60,6 @@ def skipped(pod: str) -> str:
 def disruption(scheduler: str, kind: str) -> str:
     """The message on a victim; `kind` is that of the preemptor, in lower case."""
     return f"{scheduler}: preempting to accommodate a higher priority {kind}"
-
-
-HELD_ROOM_MESSAGE = "Room that is held for another job counts as used."
-"""ganger's own, in the condition of a refused Pod."""
-AVOIDED_NODES_MESSAGE = "Nodes that are avoided because they refused Pods count as full."
-"""ganger's own, too."""
-NEEDED_MEMBER = "a member that belongs to the minimum, such as the head or index 0, does not fit"
-RELEASED_MESSAGE = "Released, since its gang has stayed below its minimum and another gang can use its nodes"
-"""The Event on such a Pod, in place of `preempted_by`."""
 
 
 def release(scheduler: str) -> str:
@@ -170,3 +173,17 @@ def preemption_paused(until: str) -> str:
 def preemption_in_vain(refusal: str) -> str:
     """ganger's own, in place of Kubernetes' text about preemption."""
     return f"not attempted, since the binding would fail: {refusal}."
+
+
+def fit_error(total_nodes: int, counts: Mapping[str, int], prefilter: str | None = None) -> str:
+    """The text of a Pod that fits none of `total_nodes`.
+
+    `counts` is how many nodes gave each reason. `prefilter` is what refused the Pod for all nodes.
+    The items are sorted as strings, their counts included.
+    Source: kube-scheduler 1.37, FitError.Error.
+    """
+    if total_nodes == 0:
+        return NO_NODES
+    items = [prefilter] if prefilter else sorted(f"{count} {reason}" for reason, count in counts.items())
+    reasons = f" {', '.join(items)}." if items else ""
+    return f"0/{total_nodes} nodes are available:{reasons}"

@@ -1,12 +1,12 @@
-"""What scheduling reads of a Node."""
+"""What scheduling reads of a Node, and whether it is ready."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
 
 from ganger.domain.kube.resources import Amount, amounts_of, at_rest
-from ganger.domain.kube.taints import Taint, taint_of
+from ganger.domain.kube.taints import NOT_READY_TAINTS, Taint, taint_of
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True):
@@ -43,3 +43,11 @@ def _images(status: Mapping[str, Any]) -> dict[str, int]:
         for image in status.get("images") or ()
         for name in image.get("names") or ()
     }
+
+
+def is_ready(conditions: Iterable[Mapping[str, Any]], taints: Iterable[Taint]) -> bool:
+    """The condition Ready decides. A node without that condition is judged by its taints."""
+    for condition in conditions:
+        if condition.get("type") == "Ready":
+            return bool(condition.get("status") == "True")
+    return not any(taint.key in NOT_READY_TAINTS for taint in taints)

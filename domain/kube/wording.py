@@ -1,12 +1,22 @@
-"""Pods and counts in sentences."""
+"""Parts of sentences: Pods, counts, long lists of node names, and the cut messages of other programs."""
 
+import re
 from collections.abc import Iterable
-from typing import Protocol
+from typing import Final, Protocol
 
 HIDDEN = "(hidden)"
 """Replaces a text which the user may not see. No object can have this name."""
 
 _SHOWN = 3
+
+LONGEST_TEXT: Final = 2048
+"""The most that a log keeps of a message, and that an answer has of it."""
+
+_GAP: Final = " … "
+_NO_ERROR: Final = re.compile(r'\s+(?:at |File "|\.\.\. \d+ more)|.{0,40} (?:DEBUG|INFO|WARN) ')
+"""A line of a stack trace, or one of a log that tells of no error."""
+
+_NUMBERED = re.compile(r"(.*?)(\d+)(\D*)", re.DOTALL)
 
 
 class HasName(Protocol):
@@ -75,3 +85,56 @@ def plural(noun: str) -> str:
 def number_of(count: int, one: str, many: str) -> str:
     """`one` or `many`, by `count`."""
     return one if count == 1 else many
+
+
+def cut_message(message: str, most: int) -> str:
+    """`message` in `most` characters: its beginning, and its innermost error.
+
+    Go programs wrap an error as `outer: inner`, so the cause is at the end. Others add a stack trace.
+    """
+    if len(message) > most:
+        first, *further = message.split("\n")
+        message = "\n".join((first, *(line for line in further if not _NO_ERROR.match(line))))
+    if len(message) <= most:
+        return message
+    end = message[-(most // 2) :]
+    inner = end.partition(": ")[2]
+    end = inner if len(inner) * 2 > len(end) else end
+    return message[: most - len(end) - len(_GAP)] + _GAP + end
+
+
+def compressed(names: Iterable[str]) -> tuple[str, ...]:
+    """`names`, in order, with consecutive numbers as one item: `gpu-[000-005]`, `n[8-10].east`."""
+    runs: list[_NumberRange] = []
+    for name in names:
+        if not runs or not runs[-1].goes_on_with(name):
+            runs.append(_NumberRange(name))
+    return tuple(run.text for run in runs)
+
+
+class _NumberRange:
+    """Names that differ only in their last number, which counts up."""
+
+    def __init__(self, first: str) -> None:
+        self._first = self._last = first
+
+    def goes_on_with(self, name: str) -> bool:
+        """Add `name` if it is the next one; whether it is."""
+        last = _NUMBERED.fullmatch(self._last)
+        follows = last is not None and name == _next(last)
+        if follows:
+            self._last = name
+        return follows
+
+    @property
+    def text(self) -> str:
+        if self._first == self._last:
+            return self._first
+        first, last = _NUMBERED.fullmatch(self._first), _NUMBERED.fullmatch(self._last)
+        assert first is not None
+        assert last is not None
+        return f"{first[1]}[{first[2]}-{last[2]}]{first[3]}"
+
+
+def _next(name: re.Match[str]) -> str:
+    return f"{name[1]}{str(int(name[2]) + 1).zfill(len(name[2]))}{name[3]}"

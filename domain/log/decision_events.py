@@ -1,5 +1,7 @@
-"""The events of the scheduler: its configuration, its attempts and their effects."""
+"""The events of the scheduler: its configuration, its attempts, their effects, and its setbacks."""
 
+import enum
+import hashlib
 from typing import TypeAlias
 
 import msgspec
@@ -7,8 +9,12 @@ import msgspec
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER, Profile
 from ganger.domain.kube.resources import Amount
-from ganger.domain.log.fact import Fact
+from ganger.domain.log.envelope import Fact
 from ganger.domain.log.object_events import ResourceClaimAdded
+
+FILTER_FAILED = "filter"
+
+BINDING_REFUSED = "BindingRefused"
 
 
 class SchedulerConfigured(Fact, frozen=True, kw_only=True):
@@ -201,9 +207,6 @@ class PreemptionFinding(Fact, frozen=True, kw_only=True):
     """Kubernetes' text for the result."""
 
 
-FILTER_FAILED = "filter"
-
-
 class GroupAttempted(Fact, frozen=True, kw_only=True):
     """One run of the scheduling cycle for one entity, and what it found; the first event of its batch.
 
@@ -383,3 +386,95 @@ class NodesHeld(Fact, frozen=True, kw_only=True):
     """When the capacity was then expected to be free, in microseconds since 1970."""
     room: tuple[HeldRoom, ...] = ()
     """The reserved capacity. Without any, the hold has ended."""
+
+
+_encode_findings = msgspec.msgpack.Encoder().encode
+
+
+def findings_digest(attempt: GroupAttempted) -> bytes:
+    """Equal for equal findings; empty if `attempt` refers to those of an earlier one."""
+    if attempt.same_as is not None:
+        return b""
+    groups = tuple(_without_ancestor(found) for found in attempt.groups)
+    found = (attempt.outcome, groups, attempt.shapes, attempt.skipped, attempt.victims)
+    return hashlib.sha256(_encode_findings(found)).digest()
+
+
+def _without_ancestor(found: GroupFinding) -> GroupFinding:
+    """`found` as in schema version 1, so that digests in older snapshots stay valid."""
+    return found if found.refused_with is None else msgspec.structs.replace(found, refused_with=None)
+
+
+class PreemptionAnswer(enum.Enum):
+    """The kinds of answers; the values are those of PreemptionFinding."""
+
+    VICTIMS = "victims"
+    ONGOING = "ongoing"
+    NONE = "none"
+    NEVER = "never"
+    PAUSED = "paused"
+
+
+# The events that the policy `gpu` logs when things go wrong.
+
+
+class PreemptionPaused(Fact, frozen=True, kw_only=True):
+    """An entity has lost the capacity that its victims freed, and evicts no more Pods for a time.
+
+    Comes after the GroupAttempted of its batch.
+    """
+
+    entity: str
+    """The subject of the entity."""
+    until: int
+    """The end of the pause, in microseconds since 1970."""
+
+
+class HoldPaused(Fact, frozen=True, kw_only=True):
+    """Higher priorities keep taking the nodes that an entity has reserved, so it reserves none for a time.
+
+    Comes after the NodesHeld that ends its hold.
+    """
+
+    entity: str
+    """The subject of the entity."""
+    until: int
+    """The end of the pause, in microseconds since 1970."""
+
+
+class PodStuck(Fact, frozen=True, kw_only=True):
+    """A terminating Pod has not stopped in time. The policy `gpu` no longer waits for its resources."""
+
+    group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
+    node: str
+    """The name of the Pod's node."""
+    pod: str
+    """The key of the Pod, `namespace/name`."""
+    uid: str
+    """The uid of the Pod."""
+    unreachable: bool = False
+    """Whether the node is unreachable. If not, the grace period and `stuckAfter` have passed."""
+
+
+class NodeRefused(Fact, frozen=True, kw_only=True):
+    """A Pod was refused on a node of a real cluster. Under the policy `gpu`, its job then avoids the node."""
+
+    group: str | None = None
+    """The key of the Pod's PodGroup, if it has a group."""
+    message: str = ""
+    """The answer of the API server, if it refused the binding. A kubelet's message is in the Pod's status."""
+    node: str
+    """The name of the node."""
+    pod: str
+    """The key of the Pod, `namespace/name`."""
+    reason: str
+    """The reason with which the kubelet rejected the Pod, or `BindingRefused` if the API server refused the
+    binding or its dry run."""
+    uid: str
+    """The uid of the Pod."""
+
+
+Paused: TypeAlias = PreemptionPaused | HoldPaused
+Setback: TypeAlias = Paused | PodStuck | NodeRefused
+"""What the policy `gpu` logs when things go wrong. These events change no object."""

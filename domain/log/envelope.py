@@ -103,3 +103,7 @@ def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
 def decode_line(line: bytes) -> Envelope:
     """Raises msgspec.DecodeError or ValidationError if `line` is none."""
     return _decode_envelope(line)
+
+
+class Fact(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel", gc=False):
+    """Base of all payloads. A field at its default is left out of the bytes."""

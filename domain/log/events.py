@@ -14,10 +14,9 @@ from typing import TypeAlias, get_args
 import msgspec
 
 from ganger.domain.log.decision_events import *
-from ganger.domain.log.fact import Fact as Fact
+from ganger.domain.log.envelope import Fact as Fact
 from ganger.domain.log.object_events import *
 from ganger.domain.log.observed_events import *
-from ganger.domain.log.setback_events import *
 
 Payload: TypeAlias = (
     ObjectPayload

@@ -6,7 +6,7 @@ import msgspec
 
 from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
 from ganger.domain.log.decision_events import GroupFinding, PreemptionFinding, ShapeFinding
-from ganger.domain.log.fact import Fact
+from ganger.domain.log.envelope import Fact
 
 Keep: TypeAlias = Literal["scheduling", "all"]
 """What a log keeps of observed objects: the fields that scheduling reads, or all that their authors wrote."""

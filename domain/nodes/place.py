@@ -8,32 +8,44 @@ by name; a property test compares them. There are three ways to it, by what one 
   nodes gives a whole run of placements (`greedy`). It ends early where a placement would change the scores of
   other nodes (`_valid`); the next run begins with new scores.
 - **Few Pods, no rules about other Pods.** The scores of all nodes are kept for each shape, and updated for
-  the nodes that have changed (`ranking`).
+  the nodes that have changed (`Ranking`).
 - **Rules about other Pods.** A placement can change every node. The loop runs, but it keeps what only a
-  node's own Pods can change (`place_among_rules`).
+  node's own Pods can change (`_place_among_rules`).
 
 A Pod with volumes or devices has a shape of its own, and takes one step of the plain loop.
 """
 
+from typing import Final
+
 import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.profile import Weights
 from ganger.domain.nodes.eligibility import Eligibility, eligibility
-from ganger.domain.nodes.filter import feasible
+from ganger.domain.nodes.filter import allowed_by_other_pods, feasible
 from ganger.domain.nodes.greedy import Numbers, greedy_order
-from ganger.domain.nodes.node_columns import Mask, Rows
-from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place_among_rules import place_among_rules
-from ganger.domain.nodes.plugins.registry import FACTS_SCORES
-from ganger.domain.nodes.ranking import Ranking
-from ganger.domain.nodes.score import by_claims, by_facts, by_resources, score
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.node_columns import Mask, Points, Rows
+from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
+from ganger.domain.nodes.plugins.registry import FACTS_SCORES, TOPOLOGY_SCORES
+from ganger.domain.nodes.score import by_claims, by_facts, by_resources, by_resources_at, score, weight_of
+from ganger.domain.nodes.topology_counts import TopologyCounts, topology_counts
 
 _SHORT = 16
 """Up to so many Pods are placed faster one by one than by sorting."""
 
 _FEW = 4
 """Only for less than one node in so many does it pay to gather their columns before scoring."""
+
+_LEVELS = 8
+"""Scores are computed for all nodes together up to so many Pods on each."""
+_GROWTH = 4
+"""Beyond that they are computed for one node at a time, up to so many times the Pods that it has."""
+
+_DOES_NOT_FIT: Final = -1
+"""Less than any score."""
+
+_FEW_NODES: Final = 16
+"""Up to so many nodes, plain Python is faster than numpy."""
 
 
 def place(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
@@ -44,7 +56,7 @@ def place(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     if usage.claims is not None and shape.claimant is not None:
         return _place_one(usage, shape) if count else []
     if (counts := topology_counts(usage, shape)) is not None:
-        return place_among_rules(usage, shape, counts, count)
+        return _place_among_rules(usage, shape, counts, count)
     if count <= _SHORT and len(usage) and not shape.host_ports:
         return _place_in_turn(usage, shape, count)
     placed: list[int] = []
@@ -130,3 +142,199 @@ def _valid(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> in
         if len(gone) == np.count_nonzero(at_most):
             valid = min(valid, int(gone[-1]) + 1)
     return valid
+
+
+# Placing Pods of one shape to which rules about other Pods apply: affinity, anti-affinity, spreading.
+#
+# A placement can change every node: it may rule out a whole zone, or make it better. So the plain loop runs,
+# one step a Pod: filter, score, take the best node. A step is fast since it computes only what the last
+# placement can have changed:
+#
+# - What a node's own Pods decide (whether one more fits, and what cpu and memory score) changes only on the
+#   node that got the Pod. `_LookAhead` computes it for the next Pods of all nodes in one go.
+# - What depends on the set of feasible nodes, such as the weight of each domain, is kept until that set
+#   changes (`_FeasibleNodes`).
+# - The topology counts are updated for the one Pod, not counted again.
+
+
+def _place_among_rules(usage: NodeUsage, shape: PodShape, counts: TopologyCounts, count: int) -> list[int]:
+    """Assume up to `count` Pods of `shape` in `usage` and return the row of each, in order.
+
+    `counts` are the topology counts for `shape`. They are updated at each step, `usage` once at the end.
+    """
+    assert shape.peer is not None
+    eligible, weights = eligibility(usage, shape), usage.profile.weights
+    ahead = _LookAhead(usage, shape, eligible.allowed, count)
+    feasible = _FeasibleNodes(eligible, counts, np.zeros(len(usage), dtype=np.bool_), weights)
+    placed: list[int] = []
+    while len(placed) < count:
+        mask = ahead.open & allowed_by_other_pods(counts, usage)
+        if not np.array_equal(mask, feasible.mask):
+            feasible = _FeasibleNodes(eligible, counts, mask, weights)
+        if len(feasible.rows) == 0:
+            break
+        row = feasible.best(ahead.points)
+        counts.note(shape.peer, row, 1)
+        placed.append(row)
+        ahead.step(row)
+    usage.assume_all(placed, shape, informed=counts)
+    return placed
+
+
+class _FeasibleNodes:
+    """The nodes on which the next Pod fits, and what stays the same as long as these do."""
+
+    def __init__(self, eligible: Eligibility, counts: TopologyCounts, mask: Mask, weights: Weights) -> None:
+        self.mask = mask
+        self.rows = np.flatnonzero(mask)
+        self._facts = None if eligible.indifferent else by_facts(eligible, self.rows, weights)
+        self._topology = [
+            (plugin.among(counts, self.rows), weight)
+            for plugin in TOPOLOGY_SCORES
+            if (weight := weight_of(plugin, weights))
+        ]
+
+    def best(self, points: Numbers) -> int:
+        """The row with the best total score; `points` are those for resources, of all nodes."""
+        if len(self.rows) == 1:
+            return int(self.rows[0])
+        total = points.take(self.rows)
+        if self._facts is not None:
+            total += self._facts
+        for points_now, weight in self._topology:
+            if (found := points_now()) is not None:
+                total += found * weight
+        return int(self.rows[total.argmax()])
+
+
+class _LookAhead:
+    """What the resources of each node say about the next Pod of a shape.
+
+    `open` are the nodes of `allowed` on which one more fits, `points` its scores there.
+    """
+
+    def __init__(self, usage: NodeUsage, shape: PodShape, allowed: Mask, count: int) -> None:
+        self._usage, self._shape = usage, shape
+        self._every = np.arange(len(usage))
+        self._left = np.where(allowed, usage.capacity(shape, self._every, limit=count), 0)
+        self.open: Mask = self._left > 0
+        self.points = by_resources(usage, shape)
+        self._placed: dict[int, int] = {}
+        self._levels: list[Numbers] = [self.points.copy()]
+        """The scores of Pod number 0, 1, … on every node."""
+        self._deeper: dict[int, Numbers] = {}
+        """By row, the scores of the Pods from number _LEVELS on, as far as they are known."""
+
+    def step(self, row: int) -> None:
+        """Update `open` and `points` after a Pod was put on the node in `row`."""
+        self._left[row] -= 1
+        if self._left[row] == 0:
+            self.open[row] = False
+            return
+        placed = self._placed[row] = self._placed.get(row, 0) + 1
+        if placed < _LEVELS:
+            if placed == len(self._levels):
+                self._levels.append(self._scores(self._every, np.full_like(self._every, placed)))
+            self.points[row] = self._levels[placed][row]
+            return
+        deeper = self._deeper.get(row, self.points[:0])
+        if placed - _LEVELS == len(deeper):
+            steps = np.arange(placed, _GROWTH * placed)
+            deeper = self._deeper[row] = np.concatenate(
+                [deeper, self._scores(np.full_like(steps, row), steps)]
+            )
+        self.points[row] = deeper[placed - _LEVELS]
+
+    def _scores(self, rows: Rows, steps: Numbers) -> Numbers:
+        """The score of Pod number `steps`, from 0, on the nodes in `rows`."""
+        return by_resources(self._usage, self._shape, rows, placed=steps)
+
+
+# The best node for the next Pod of a shape, kept up to date while Pods are placed.
+#
+# Members of a group can differ in shape, and are tried in turn: a, b, a, b. Then each shape has one Pod to
+# place at a time, and there is nothing to sort (`greedy`). A Ranking keeps the total score of every node for
+# one shape. When this shape comes up again, only nodes that got Pods since are scored again, and the best
+# node is one argmax away.
+#
+# This is right as long as no rules about other Pods apply: then a Pod changes what fits, and what cpu and
+# memory score, on its own node only. One thing remains. Scores for taints and for node affinity are relative
+# to the best of all nodes on which the Pod fits. So they are computed again when that set changes
+# (`_score_all`).
+
+
+class Ranking(NodeCache):
+    """The scores of the nodes of `usage`, at least one, for Pods of `shape`, which has no host ports.
+
+    Rules about other Pods are never looked at, even if some apply now: a ranking can be handed on to a
+    NodeUsage in which none do.
+    """
+
+    def __init__(self, usage: NodeUsage, shape: PodShape) -> None:
+        super().__init__(usage)
+        self._shape, self._weights = shape, usage.profile.weights
+        self._eligible = eligibility(usage, shape)
+        outer = usage.unchanged_outer()
+        if outer is None:
+            self._fits = self._eligible.allowed & (usage.capacity(shape, slice(None), limit=1) > 0)
+            self._points = by_resources(usage, shape)
+        else:
+            outer_usage, rows = outer
+            whole = outer_usage.cached(Ranking, shape)
+            self._fits, self._points = whole._fits[rows], whole._points[rows]
+            self._seen = 0  # what was touched here is not in `whole`
+        self._score_all()
+
+    def best(self) -> int | None:
+        """The row of the best node, of equal ones the first; None if the Pod fits on none."""
+        row = int(self._total.argmax())
+        return row if self._total[row] > _DOES_NOT_FIT else None
+
+    def totals(self, rows: Rows) -> Points:
+        """The scores of `rows`, if other filters leave only these of the nodes on which the Pod fits."""
+        return self._points[rows] + by_facts(self._eligible, rows, self._weights)
+
+    def _score_all(self) -> None:
+        """Compute the total scores of all nodes: for resources, and for facts such as taints."""
+        rows = np.flatnonzero(self._fits)
+        total = self._points
+        if not self._eligible.indifferent:
+            self._facts: Points = np.zeros_like(self._points)
+            self._facts[rows] = by_facts(self._eligible, rows, self._weights)
+            total = self._points + self._facts
+        self._total: Points = np.where(self._fits, total, _DOES_NOT_FIT)
+
+    def _own_arrays(self) -> None:
+        self._fits, self._points, self._total = self._fits.copy(), self._points.copy(), self._total.copy()
+
+    def _update(self, usage: NodeUsage, touched: list[int]) -> None:
+        if len(touched) <= _FEW_NODES:
+            self._update_each(usage, touched)
+            return
+        rows, shape = np.array(touched), self._shape
+        fits = self._eligible.allowed[rows] & (usage.capacity(shape, rows, limit=1) > 0)
+        indifferent = self._eligible.indifferent
+        same_set = indifferent or np.array_equal(fits, self._fits[rows])
+        self._fits[rows] = fits
+        self._points[rows] = total = by_resources(usage, shape, rows)
+        if not indifferent:
+            if not same_set:
+                self._score_all()
+                return
+            total = total + self._facts[rows]
+        self._total[rows] = np.where(fits, total, _DOES_NOT_FIT)
+
+    def _update_each(self, usage: NodeUsage, rows: list[int]) -> None:
+        """The same, node by node."""
+        shape, indifferent = self._shape, self._eligible.indifferent
+        same_set = True
+        for row in rows:
+            fits = bool(self._eligible.allowed[row]) and usage.capacity_at(shape, row, limit=1) > 0
+            same_set = same_set and (indifferent or fits == self._fits[row])
+            self._fits[row] = fits
+            self._points[row] = total = by_resources_at(usage, shape, row)
+            if not indifferent:
+                total += int(self._facts[row])
+            self._total[row] = total if fits else _DOES_NOT_FIT
+        if not same_set:
+            self._score_all()

@@ -1,10 +1,15 @@
-"""How many equal Pods fit into given amounts. For what the filters allow, ask `NodeUsage.capacity`."""
+"""How many equal Pods fit into given amounts, and what one node adds to the room of its topology domain.
+
+For what the filters allow, ask `NodeUsage.capacity`.
+"""
 
 from collections.abc import Iterable
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
+from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.nodes.node_columns import Whole
 
 
@@ -18,3 +23,13 @@ def pods_that_fit_each(resources: Iterable[tuple[Whole, int]], limits: Whole) ->
     for free, request in resources:
         limits = np.minimum(limits, free // request)
     return np.maximum(limits, 0).astype(np.int64)
+
+
+class NodeRoom(NamedTuple):
+    """For how many equal Pods `node` has resources. If it `is_closed`, a taint or a cordon keeps them off."""
+
+    node: NodeFacts
+    domain: str
+    now: int
+    if_empty: int
+    is_closed: bool

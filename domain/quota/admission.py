@@ -1,19 +1,172 @@
-"""What Kueue would do with one Workload now, and why."""
+"""What Kueue would do with one Workload now, and why.
 
+`LoneBids` says what a Workload would get if it were alone in a cycle, and `PlayedCycles` what it gets among
+the other waiting Workloads.
+"""
+
+from bisect import bisect_right
+from collections.abc import Hashable, Iterable, Iterator
 from functools import cached_property
+from itertools import count
+from typing import NamedTuple
 
+import msgspec
 from msgspec import structs
 
-from ganger.domain.quota.answers import Admission, QueueStop
-from ganger.domain.quota.bids import QuotaBid
-from ganger.domain.quota.draft import FitsTopology, QuotaDraft
-from ganger.domain.quota.lone_bids import LoneBids
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaNode, QuotaObjects
-from ganger.domain.quota.played_cycles import PlayedCycles
-from ganger.domain.quota.preemption import debtors
-from ganger.domain.quota.settle import waiting_by_root
+from ganger.domain.quota.answers import (
+    Admission,
+    FlavorGrade,
+    Grade,
+    Protected,
+    ProtectionRule,
+    QueueStop,
+    ResourceGrade,
+)
+from ganger.domain.quota.bids import QuotaBid, bid_of
+from ganger.domain.quota.cycles import HeadTurn, QuotaCycles, turns_of, waiting_by_root
+from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaHolder
+from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaObjects
+from ganger.domain.quota.preemption import QuotaNeed, debtors, yields_to_borrower
 from ganger.domain.quota.stops import eviction_due, queue_of
 from ganger.domain.quota.tree import QuotaTree
+
+
+class OwnTurn(NamedTuple):
+    """A `turn` of one Workload, before which so many `grants` were made."""
+
+    turn: HeadTurn
+    grants: int
+
+
+class PlayedCycles:
+    """The cycles of `waiting` on `draft`, which they change. `first_heads` has their keys by queue."""
+
+    def __init__(self, draft: QuotaDraft, waiting: Iterable[KueueWorkload]) -> None:
+        self.cycles = cycles = QuotaCycles(draft, waiting)
+        heads = ((name, cycles.head(queue)) for name, queue in draft.objects.cluster_queues.items())
+        self.first_heads = {name: head.key for name, head in heads if head}
+        self._unplayed = turns_of(cycles)
+        self._turns: dict[str, list[OwnTurn]] = {}
+        self._grants: list[QuotaBid] = []
+        self._takers: dict[tuple[int, frozenset[Pair]], tuple[str, ...]] = {}
+
+    def turns_of(self, key: str) -> Iterator[OwnTurn]:
+        """The turns of the Workload `key`. Once they end, `cycles` are at rest."""
+        own = self._turns.setdefault(key, [])
+        for index in count():
+            while index == len(own):
+                if not self._play_a_turn():
+                    return
+            yield own[index]
+
+    def takers(self, grants: int, pairs: Iterable[Pair]) -> tuple[str, ...]:
+        """The keys of the Workloads that got one of `pairs` in the first `grants`."""
+        wanted = frozenset(pairs)
+        if (grants, wanted) not in self._takers:
+            needs = (bid.need for bid in self._grants[:grants])
+            keys = (need.workload.key for need in needs if not wanted.isdisjoint(need.request))
+            self._takers[grants, wanted] = tuple(dict.fromkeys(keys))
+        return self._takers[grants, wanted]
+
+    def _play_a_turn(self) -> bool:
+        if (turn := next(self._unplayed, None)) is None:
+            return False
+        self._turns.setdefault(turn.bid.need.workload.key, []).append(OwnTurn(turn, len(self._grants)))
+        if turn.granted:
+            self._grants.append(turn.bid)
+        return True
+
+
+class LoneBids:
+    """Bids on `draft`, which must not change."""
+
+    def __init__(self, draft: QuotaDraft) -> None:
+        self.draft = draft
+        self._bids: dict[Hashable, QuotaBid] = {}
+        self._protected: dict[Hashable, tuple[Protected, ...]] = {}
+
+    def of(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
+        """The room in a topology is asked for each Workload, since its own Pods may use some."""
+        alike = self._rank(workload, queue), msgspec.msgpack.encode(workload.pod_sets)
+        if known := self._bids.get(alike):
+            return known._replace(need=known.need._replace(workload=workload))
+        bid = bid_of(self.draft, workload, queue)
+        if not self._has_topology(queue):
+            self._bids[alike] = bid
+        return bid
+
+    def refusal(self, bid: QuotaBid) -> Admission:
+        """The answer for a bid that fails, with the rules that protect the holders."""
+
+        def of_resource(one: ResourceGrade) -> ResourceGrade:
+            if one.grade > Grade.NO_VICTIMS or one.request > one.most:
+                return one
+            need = QuotaNeed(bid.need.workload, bid.need.queue, {one.pair: one.request}, (one.pair,))
+            return structs.replace(one, protected=self._protected_from(need))
+
+        def of_flavor(one: FlavorGrade) -> FlavorGrade:
+            return structs.replace(one, resources=tuple(map(of_resource, one.resources)))
+
+        return structs.replace(
+            bid.waits(),
+            grades=tuple(map(of_flavor, bid.choice.grades)),
+            protected=self._protected_from(bid.need) if bid.grade is Grade.NO_VICTIMS else (),
+        )
+
+    def _protected_from(self, need: QuotaNeed) -> tuple[Protected, ...]:
+        tree = self.draft.tree
+        rights = need.is_within_quota(tree), tuple(debtors(tree, need))
+        alike = self._rank(need.workload, need.queue), need.short, rights
+        if alike not in self._protected:
+            self._protected[alike] = protected(self.draft, need)
+        return self._protected[alike]
+
+    def _rank(self, workload: KueueWorkload, queue: ClusterQueue) -> Hashable:
+        """All that decides which holders it outranks: its queue, its priority, and how many are older."""
+        policies = queue.within_cluster_queue, queue.reclaim_within_cohort, queue.borrow_within_cohort
+        older = bisect_right(self._ages, workload.queued_us) if "LowerOrNewerEqualPriority" in policies else 0
+        return queue.name, workload.priority, older
+
+    @cached_property
+    def _ages(self) -> list[int]:
+        return sorted(each.queued_us for each in self.draft.objects.workloads.values() if each.reservation)
+
+    def _has_topology(self, queue: ClusterQueue) -> bool:
+        flavors = self.draft.objects.flavors
+        return any(flavors[name].topology for group in queue.groups for name in group.flavors)
+
+
+# Why a Workload finds no victims: for each holder of what is short, the rule that protects it.
+
+
+def protected(draft: QuotaDraft, need: QuotaNeed) -> tuple[Protected, ...]:
+    """The holders of the short pairs in the whole tree, by queue and rule; the own queue comes first."""
+    tree, own = draft.tree, need.queue.node
+    by_right = {debtor.branch[0]: debtor.by_right for debtor in debtors(tree, need)}
+    fair = draft.objects.fair_sharing
+    within_quota = need.is_within_quota(tree)
+
+    def rule(holder: QuotaHolder) -> ProtectionRule:
+        policy = need.policy_for(holder.queue)
+        if holder.queue != own and holder.queue not in by_right:
+            return "withinQuota"
+        if policy == "Never":
+            return "withinClusterQueue" if holder.queue == own else "reclaimWithinCohort"
+        if draft.is_stopped(holder.queue):
+            return "stopped"
+        if not need.outranks(holder, policy):
+            return "priority"
+        if holder.queue == own:
+            return "notEnough"
+        if fair:
+            return "notEnough" if within_quota else "fairShare"
+        return "notEnough" if by_right[holder.queue] or yields_to_borrower(need, holder) else "mustBorrow"
+
+    found: dict[tuple[ProtectionRule, str], list[str]] = {}
+    for queue in sorted(tree.queues(tree.path(own)[-1]), key=lambda one: (one != own, one)):
+        for holder in draft.holders(queue, need.short):
+            found.setdefault((rule(holder), queue.name), []).append(holder.key)
+    return tuple(Protected(why, name, tuple(sorted(keys))) for (why, name), keys in found.items())
 
 
 def admit(

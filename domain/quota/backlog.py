@@ -13,8 +13,7 @@ import msgspec
 
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaNode
 from ganger.domain.quota.order import Place, place_of
-from ganger.domain.quota.shares import NO_SHARE, DominantShare, FairShares
-from ganger.domain.quota.tree import QuotaTree
+from ganger.domain.quota.tree import NO_SHARE, DominantShare, FairShares, QuotaTree
 
 
 @dataclass(slots=True)

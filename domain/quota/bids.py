@@ -14,7 +14,7 @@ from ganger.domain.quota.answers import Admission, Grade, QuotaVictim, TopologyQ
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.flavors import FlavorChoice, FlavorSearch, Resume, find_victims
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
-from ganger.domain.quota.victims import QuotaNeed, Victims
+from ganger.domain.quota.preemption import QuotaNeed, Victims
 
 
 class QuotaBid(NamedTuple):

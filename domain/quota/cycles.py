@@ -6,23 +6,117 @@ lost to an earlier head stays, too. Victims give back their quota when the cycle
 cycle later: Kueue retries a preemptor without pause, so it normally sees the free quota first.
 """
 
-from collections.abc import Iterable
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
 from heapq import heapify, heappop, heappush
+from typing import NamedTuple
 
 import msgspec
+from msgspec import structs
 
-from ganger.domain.quota.answers import QueueStop
+from ganger.domain.quota.answers import Admission, Grade, QueueStop, QuotaEviction, Settlement
 from ganger.domain.quota.bids import QuotaBid, bid_of
-from ganger.domain.quota.contest import HeadTurn, QuotaContest
-from ganger.domain.quota.draft import QuotaDraft
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload
-from ganger.domain.quota.order import Place, place_of
-from ganger.domain.quota.stops import queue_of
+from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaHolder
+from ganger.domain.quota.objects import (
+    ClusterQueue,
+    KueueWorkload,
+    Pair,
+    QuotaNode,
+    QuotaObjects,
+    QuotaReservation,
+)
+from ganger.domain.quota.order import Place, in_turn, place_of
+from ganger.domain.quota.stops import eviction_due, queue_of
+from ganger.domain.quota.tree import QuotaTree
 
 MOST_STEPS = 3_000_000
 """No more cycles are played on a draft after so many steps. Unlike a time, that is the same anywhere."""
 
 _STEPS_OF_A_BID = 100
+
+MOST_EVICTIONS = 20
+"""A Workload that is preempted more often than this is taken to be in a circle of preemptions."""
+
+
+class HeadTurn(NamedTuple):
+    """What a cycle did with a head. If a bid that succeeds is not `granted`, it lost to `rivals`."""
+
+    bid: QuotaBid
+    granted: bool
+    rivals: tuple[str, ...] = ()
+
+
+class QuotaContest:
+    """Reserves quota on `draft` for the heads that win without victims. Evictions are left to the caller."""
+
+    def __init__(self, draft: QuotaDraft) -> None:
+        self.draft = draft
+        self._clock_us = draft.objects.now_us
+
+    def turns(self, bids: list[QuotaBid]) -> list[HeadTurn]:
+        """Handle the heads in turn. What preemptors and heads without victims claim lasts for this cycle."""
+        draft, tree = self.draft, self.draft.tree
+        turns = []
+        claims: list[tuple[QuotaBid, Mapping[Pair, int]]] = []
+        doomed: dict[str, QuotaHolder] = {}
+        for bid in in_turn(draft, bids):
+            need, granted = bid.need, bid.succeeds and self._still_fits(bid, doomed)
+            if granted:
+                claim = need.request
+                doomed |= {holder.key: holder for holder, _ in bid.victims}
+            else:
+                claim = self._blocked(bid) if bid.grade is Grade.NO_VICTIMS else {}
+            rivals = _rivals(bid, claims) if bid.succeeds and not granted else ()
+            turns.append(HeadTurn(bid, granted, rivals))
+            if granted and not bid.victims:
+                draft.reserve(need.workload, self._reservation(bid))
+            else:
+                tree.use(need.queue.node, claim)
+            claims.append((bid, claim))
+        for turn, (bid, claim) in zip(turns, claims, strict=True):
+            if bid.victims or not turn.granted:
+                tree.use(bid.need.queue.node, claim, -1)
+        return turns
+
+    def _still_fits(self, bid: QuotaBid, doomed: Mapping[str, QuotaHolder]) -> bool:
+        if any(holder.key in doomed for holder, _ in bid.victims):
+            return False
+        tree, need = self.draft.tree, bid.need
+        gone = [*doomed.values(), *(holder for holder, _ in bid.victims)]
+        with tree.without([holder.workload for holder in gone]):
+            fits = all(amount <= tree.free(need.queue.node, pair) for pair, amount in need.request.items())
+        return fits and self.draft.has_room(need.topology, gone)
+
+    def _blocked(self, bid: QuotaBid) -> dict[Pair, int]:
+        """What a head without victims keeps from later heads, since it could not take it back from them."""
+        tree, queue = self.draft.tree, bid.need.queue
+        if queue.reclaim_within_cohort == "Any":
+            return {}
+        blocked = {}
+        for pair, amount in bid.need.request.items():
+            quota = tree.quota(queue.node, pair)
+            above = quota.borrowing_limit if bid.choice.level else 0
+            room = amount if above is None else quota.nominal + above - tree.used(queue.node, pair)
+            blocked[pair] = max(0, min(amount, room))
+        return blocked
+
+    def _reservation(self, bid: QuotaBid) -> QuotaReservation:
+        self._clock_us += 1
+        return QuotaReservation(
+            cluster_queue=bid.need.queue.name,
+            usage=bid.choice.usage,
+            since_us=self._clock_us,
+            flavors=bid.choice.flavors,
+            counts=bid.choice.counts,
+        )
+
+
+def _rivals(bid: QuotaBid, claims: Iterable[tuple[QuotaBid, Mapping[Pair, int]]]) -> tuple[str, ...]:
+    return tuple(
+        other.need.workload.key
+        for other, claim in claims
+        if any(claim.get(pair) for pair in bid.need.request)
+    )
 
 
 class _QueueLine:
@@ -165,3 +259,74 @@ class QuotaCycles:
             line.pop()
             line.aside.append((place_of(workload), workload))
             self.moved = True
+
+
+# Where Kueue's cycles lead: who is admitted, and who is evicted by whom.
+
+
+def settle(
+    objects: QuotaObjects, fits_topology: FitsTopology | None = None, *, tree: QuotaTree | None = None
+) -> Settlement:
+    """Run cycles until nothing changes. No job ends and no time passes; the arguments are as for `admit`."""
+    draft = QuotaDraft(tree or QuotaTree(objects), fits_topology)
+    evicted = {one.workload: one for one in _evict_stopped(draft)}
+    admitted: dict[str, Admission] = {}
+    unknown: dict[str, tuple[QueueStop, ...]] = {}
+    at_rest = True
+    for _, waiting in sorted(waiting_by_root(draft).items(), key=lambda item: item[0] or ()):
+        cycles = QuotaCycles(draft, waiting)
+        preempted: dict[str, Admission] = {}
+        for turn in turns_of(cycles):
+            if not turn.granted:
+                continue
+            key, admission = turn.bid.need.workload.key, turn.bid.granted()
+            for victim in admission.victims:
+                # One that the model itself had admitted loses nothing that it has now.
+                if admitted.pop(victim.workload, None) is None:
+                    evicted[victim.workload] = QuotaEviction(victim.workload, victim.reason, key)
+            earlier = preempted.pop(key).victims if key in preempted else ()
+            if victims := earlier + admission.victims:
+                admission = structs.replace(admission, outcome="preempts", victims=victims)
+            (preempted if turn.bid.victims else admitted)[key] = admission
+        unknown |= cycles.unknown
+        at_rest = at_rest and not cycles.moved
+    return Settlement(
+        objects=structs.replace(objects, workloads={**objects.workloads, **draft.changed}),
+        admitted=admitted,
+        evicted=tuple(evicted.values()),
+        unknown=dict(sorted(unknown.items())),
+        at_rest=at_rest,
+    )
+
+
+def turns_of(cycles: QuotaCycles) -> Iterator[HeadTurn]:
+    """The turns of all cycles, until they rest or go in a circle."""
+    evictions: Counter[str] = Counter()
+    circling = False
+    while cycles.moved and not circling:
+        for turn in cycles.run():
+            yield turn
+            for holder, _ in turn.bid.victims if turn.granted else ():
+                evictions[holder.key] += 1
+                circling = circling or evictions[holder.key] > MOST_EVICTIONS
+
+
+def waiting_by_root(draft: QuotaDraft) -> dict[QuotaNode | None, list[KueueWorkload]]:
+    """The Workloads without quota, by the root of their queue's tree; None for those that reach no queue."""
+    roots = {name: draft.tree.path(one.node)[-1] for name, one in draft.objects.cluster_queues.items()}
+    waiting: dict[QuotaNode | None, list[KueueWorkload]] = {}
+    for workload in {**draft.objects.workloads, **draft.changed}.values():
+        if workload.reservation is None and not workload.finished:
+            queue = queue_of(draft.objects, workload)
+            waiting.setdefault(roots[queue.name] if queue else None, []).append(workload)
+    return waiting
+
+
+def _evict_stopped(draft: QuotaDraft) -> Iterable[QuotaEviction]:
+    """Take back the quota that Kueue's controllers take back. Those evicted before are not reported again."""
+    for key, workload in sorted(draft.objects.workloads.items()):
+        reason = eviction_due(draft.objects, workload)
+        if reason or (workload.evicted and not workload.finished):
+            draft.release(workload)
+        if reason and not workload.evicted:
+            yield QuotaEviction(key, reason)

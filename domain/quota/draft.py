@@ -7,9 +7,8 @@ from msgspec import structs
 
 from ganger.domain.quota.answers import QueueStop, TopologyQuestion
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaReservation
-from ganger.domain.quota.shares import FairShares
 from ganger.domain.quota.stops import queue_of, queue_stops, route_stops, workload_stops
-from ganger.domain.quota.tree import QuotaTree
+from ganger.domain.quota.tree import FairShares, QuotaTree
 
 FitsTopology: TypeAlias = Callable[[TopologyQuestion], bool]
 

@@ -13,8 +13,8 @@ from typing import TypeAlias
 from ganger.domain.quota.answers import VictimReason
 from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
 from ganger.domain.quota.objects import Pair, QuotaNode
-from ganger.domain.quota.shares import NO_SHARE, DominantShare
-from ganger.domain.quota.victims import QuotaNeed, Victims, candidates_in, is_met, restore, spare
+from ganger.domain.quota.preemption import QuotaNeed, Victims, candidates_in, is_met, restore, spare
+from ganger.domain.quota.tree import NO_SHARE, DominantShare
 
 _Lines: TypeAlias = dict[QuotaNode, deque[QuotaHolder]]
 

@@ -16,8 +16,7 @@ from ganger.domain.quota.answers import FlavorGrade, Grade, ResourceGrade
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.fair_preemption import fair_victims
 from ganger.domain.quota.objects import ClusterQueue, KueuePodSet, KueueWorkload, Pair, ResourceFlavor
-from ganger.domain.quota.preemption import classical_victims
-from ganger.domain.quota.victims import QuotaNeed, Victims
+from ganger.domain.quota.preemption import QuotaNeed, Victims, classical_victims
 
 Resume: TypeAlias = dict[tuple[str, int], int]
 """For a pod set and the index of a resource group: the index of the flavor at which the search begins."""

@@ -1,8 +1,13 @@
-"""The limits of KAI's queues. Source: KAI 0.17, plugin `proportion`, `capacity_policy`."""
+"""KAI's queues: their limits, their fair shares, and whose Pods KAI may evict.
 
-from typing import Final
+Source of the limits: KAI 0.17, plugin `proportion`, `capacity_policy`.
+"""
 
-from ganger.domain.quota.gang_queues import ByResource, GangQueues, Overrun, QueuedGang
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from fractions import Fraction
+from typing import Final, NamedTuple
+
+from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Overrun, QueuedGang, summed
 
 GPU: Final = "gpu"
 """KAI counts the GPUs of all vendors together, and parts of them. Its amounts are thousandths."""
@@ -29,3 +34,162 @@ def kai_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
 
 def _not_preemptible(gang: QueuedGang) -> ByResource:
     return {} if gang.preemptible else gang.allocated
+
+
+# The fair shares of KAI's queues. Source: KAI 0.17, plugin `proportion`, `resource_division`.
+#
+# Each resource is divided among siblings, from the top down. A share is no cap: it only permits a reclaim.
+
+
+class Shares(NamedTuple):
+    """The shares by queue, of the `total` that KAI divides. `doubts` say why some or all are missing."""
+
+    of: Mapping[str, ByResource]
+    total: ByResource
+    doubts: tuple[str, ...] = ()
+
+
+def fair_shares(tree: GangQueues, total: ByResource) -> Shares:
+    """The shares without past use, which counts only with time-based fair share."""
+    if tree.problems:
+        return Shares({}, total, (f"Queue {min(tree.problems)} cannot be read",))
+    if cycle := [name for name in sorted(tree.queues) if tree.chain(name)[-1].parent == name]:
+        return Shares({}, total, (f"the parents of Queues {', '.join(cycle)} form a cycle",))
+    children: dict[str | None, list[GangQueue]] = {}
+    for queue in sorted(tree.queues.values(), key=lambda each: (each.created, each.name)):
+        children.setdefault(queue.parent, []).append(queue)
+    shares: dict[str, dict[str, int]] = {name: {} for name in tree.queues}
+    doubts: list[str] = []
+    ahead: list[tuple[str | None, ByResource]] = [(None, total)]
+    while ahead:
+        parent, amounts = ahead.pop()
+        siblings = children.get(parent, [])
+        wanted = {each.name: _wanted(tree, each.name) for each in siblings}
+        for resource, amount in amounts.items():
+            demand = {name: each.get(resource, 0) for name, each in wanted.items()}
+            if (parts := divided(resource, amount, siblings, demand)) is None:
+                doubts.append(f"the overQuotaWeight for {resource} is 0 in all of {', '.join(demand)}")
+            for name, part in (parts or {}).items():
+                shares[name][resource] = part
+        ahead += ((each.name, shares[each.name]) for each in siblings)
+    return Shares(shares, total, tuple(doubts))
+
+
+def _wanted(tree: GangQueues, name: str) -> ByResource:
+    """What runs and what waits, but for Pods with scheduling gates."""
+    gangs = tree.below(name)
+    gated = summed(each.gated for each in gangs)
+    every = summed(amounts for each in gangs for amounts in (each.allocated, each.pending))
+    return {resource: amount - gated.get(resource, 0) for resource, amount in every.items()}
+
+
+def divided(
+    resource: str, total: int, siblings: Sequence[GangQueue], wanted: Mapping[str, int]
+) -> dict[str, int] | None:
+    """The parts of `total` for `siblings`, the oldest first. None if weights must decide, and all are 0."""
+    unit = 1000 if resource == GPU else 1
+    demand = {q.name: min(wanted[q.name], q.limit.get(resource, wanted[q.name])) for q in siblings}
+    weights = {q.name: q.weights.get(resource, Fraction()) for q in siblings}
+    # 1. Each gets its quota, even if the quotas exceed the total.
+    share = {q.name: min(q.quota.get(resource, total), demand[q.name]) for q in siblings}
+    rest = total - sum(share.values())
+    if rest > 0 and share != demand and not any(weights.values()):
+        return None
+    # 2. The rest goes by priority, then by weight in whole units. What a queue leaves is divided again.
+    remainders: dict[str, tuple[int, Fraction]] = {}
+    for priority in sorted({q.priority for q in siblings}, reverse=True):
+        peers, is_left = [q.name for q in siblings if q.priority == priority and weights[q.name]], True
+        while is_left and rest > 0:
+            hungry = [name for name in peers if share[name] < demand[name]]
+            offered, weight, is_left = rest, sum(weights[name] for name in hungry), False
+            for name in hungry:
+                due, given = offered * weights[name] / weight, demand[name] - share[name]
+                if given <= due:
+                    is_left |= given < due
+                    remainders.pop(name, None)
+                elif (given := due // unit * unit) < due:
+                    remainders[name] = (-priority, given - due)
+                share[name] += given
+                rest -= given
+    # 3. What rounding has left goes to the largest remainders, one unit each.
+    for name in sorted((name for name in share if name in remainders), key=remainders.__getitem__):
+        share[name] += min(unit, rest)
+        rest -= min(unit, rest)
+    return share
+
+
+# Whose Pods KAI may evict for a gang. Source: KAI 0.17, plugins `proportion` and `minruntime`.
+#
+# It reclaims from other queues, whatever the priorities are, if the gang stays within the fair share of its
+# queue. It preempts only lower priorities of the same queue. Whether that makes room is for the caller to
+# see.
+
+
+class Victim(NamedTuple):
+    """`pods` of `gang` that go together, with their `amounts`. A minimum runtime protects them `until`."""
+
+    gang: QueuedGang
+    pods: tuple[str, ...]
+    amounts: ByResource
+    until: int
+
+
+def over_share(tree: GangQueues, shares: Shares, gang: QueuedGang) -> list[Overrun]:
+    """Where the queue of `gang` would exceed its fair share with it."""
+    return list(tree.overruns(tree.queues[gang.queue], "share", shares.of[gang.queue], gang.step))
+
+
+def candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[Victim]:
+    """What KAI could evict, shares aside: the lowest priority and the newest first.
+
+    The Pods above the minimum of a gang go first, one by one, and nothing protects them.
+    """
+    for other in sorted(tree.gangs.values(), key=lambda each: (each.priority, -each.since, each.uid)):
+        is_own = other.queue == gang.queue
+        if not other.preemptible or other.queue not in tree.queues:
+            continue
+        if is_own and other.priority >= gang.priority:
+            continue
+        yield from (Victim(other, (key,), amounts, 0) for key, amounts in other.bound[: other.surplus])
+        if core := dict(other.bound[other.surplus :]):
+            above = tree.chain(other.queue if is_own else sides(tree, gang.queue, other.queue)[1].name)
+            times = (each.preempt_after if is_own else each.reclaim_after for each in above)
+            runtime = next((each for each in times if each is not None), 0)
+            yield Victim(other, tuple(core), summed(core.values()), other.started and other.started + runtime)
+
+
+def sides(tree: GangQueues, taker: str, giver: str) -> tuple[GangQueue, GangQueue]:
+    """The queues that are compared: those at which the paths from the top part."""
+    pairs = list(zip(tree.chain(taker)[::-1], tree.chain(giver)[::-1], strict=False))
+    return next((pair for pair in pairs if pair[0].name != pair[1].name), pairs[-1])
+
+
+def use_of(tree: GangQueues, queue: str) -> dict[str, int]:
+    return summed(each.allocated for each in tree.below(queue))
+
+
+def reclaimable(
+    tree: GangQueues, shares: Shares, gang: QueuedGang, victims: Iterable[Victim]
+) -> Iterator[Victim]:
+    """Those of `victims` of other queues that the shares let `gang` take, one after the other."""
+    if over_share(tree, shares, gang):
+        return
+    use = {name: use_of(tree, name) for name in tree.queues}
+    for victim in (each for each in victims if each.gang.queue != gang.queue):
+        taker, giver = sides(tree, gang.queue, victim.gang.queue)
+        has, gets = use[giver.name], summed((use[taker.name], gang.step))
+        ours, theirs = shares.of[taker.name], shares.of[giver.name]
+        entitled = {name: max(quota, theirs.get(name, 0)) for name, quota in giver.quota.items()}
+        is_above = _exceeds(has, entitled) or _exceeds(has, giver.limit)
+        if not (is_above or (_exceeds(has, giver.quota) and not _exceeds(gets, taker.quota))):
+            continue
+        left = {name: amount - victim.amounts.get(name, 0) for name, amount in has.items()}
+        # An ancestor that ends above its share must stay less saturated than the side that gives.
+        over = (name for name in ours if gets.get(name, 0) > ours[name] and theirs.get(name))
+        if all(gets[name] * theirs[name] < left.get(name, 0) * ours[name] for name in over):
+            use[giver.name] = left
+            yield victim
+
+
+def _exceeds(amounts: ByResource, bounds: ByResource) -> bool:
+    return any(amounts.get(name, 0) > bound for name, bound in bounds.items())

@@ -6,7 +6,7 @@ from typing import NamedTuple, TypeAlias
 from ganger.domain.quota.bids import QuotaBid
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode
-from ganger.domain.quota.shares import DominantShare
+from ganger.domain.quota.tree import DominantShare
 
 Place: TypeAlias = tuple[int, int, str, str]
 

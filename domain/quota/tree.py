@@ -1,14 +1,15 @@
-"""The tree of queues and cohorts, and its arithmetic. Source: Kueue 0.17, pkg/cache/scheduler.
+"""The tree of queues and cohorts, its arithmetic and its shares. Source: Kueue 0.17, pkg/cache/scheduler.
 
 A node keeps for itself what its lendingLimit does not let it lend. Its parent sees only the rest: the quota
 above what is kept, and the usage above what is kept. So a change of usage touches one path to the root.
 """
 
 import copy
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from fractions import Fraction
+from typing import NamedTuple
 
 from ganger.domain.quota.answers import BindingLimit
 from ganger.domain.quota.objects import (
@@ -22,6 +23,8 @@ from ganger.domain.quota.objects import (
 )
 
 _NO_QUOTA = PairQuota()
+
+_PLACES = 512
 
 
 class QuotaTree:
@@ -285,3 +288,52 @@ class QuotaTree:
         """`use` for the reservation of a holder. It stays among the holders."""
         if held := workload.reservation:
             self.use(QuotaNode("ClusterQueue", held.cluster_queue), held.usage, sign)
+
+
+# A node's share under fair sharing. Source: Kueue 0.17, dominantResourceShare.
+#
+# A share is a fraction, kept as an integer with 512 binary places because integers compare much faster. Two
+# fractions with denominators below 2^256 differ by more than the last place, so their order is exact.
+
+
+class DominantShare(NamedTuple):
+    """Shares compare as tuples: a borrower of weight 0 is above all others, and its `value` is unweighted."""
+
+    weightless: bool
+    value: int
+
+
+NO_SHARE = DominantShare(False, 0)
+
+
+class FairShares:
+    """The shares in a tree, at its current usage."""
+
+    def __init__(self, tree: QuotaTree) -> None:
+        self._tree = tree
+        self._lendable: dict[QuotaNode, Counter[str]] = {}
+
+    def of(self, node: QuotaNode, more: Mapping[Pair, int] | None = None) -> DominantShare:
+        """The largest part of a resource that `node` borrows, with `more` usage, divided by its weight."""
+        tree = self._tree
+        if (parent := tree.parent(node)) is None:
+            return NO_SHARE
+        borrowed: dict[str, int] = {}
+        for pair, over in tree.overdrawn(node, more or {}):
+            borrowed[pair.resource] = borrowed.get(pair.resource, 0) + over
+        lendable = self._lendable_by(parent)
+        weight = tree.weight(node)
+        above, below = weight.as_integer_ratio() if weight else (1, 1)
+        parts = [
+            (over * below << _PLACES) // (lendable[name] * above)
+            for name, over in borrowed.items()
+            if lendable[name]
+        ]
+        return DominantShare(not weight, max(parts)) if parts else NO_SHARE
+
+    def _lendable_by(self, cohort: QuotaNode) -> Counter[str]:
+        if cohort not in self._lendable:
+            lendable = self._lendable[cohort] = Counter()
+            for pair in self._tree.pairs(self._tree.path(cohort)[-1]):
+                lendable[pair.resource] += self._tree.most(cohort, pair)
+        return self._lendable[cohort]

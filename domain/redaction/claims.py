@@ -11,9 +11,12 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
-from ganger.domain.devices.resource_claims import DELETE_PROTECTION, EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.devices.resource_claims import (
+    DELETE_PROTECTION,
+    ENTRY_ANNOTATION,
+    EXTENDED_RESOURCE_ANNOTATION,
+)
 from ganger.domain.kube.gpu_names import is_named_for_gpus
 from ganger.domain.kube.kinds import DEVICE_CLASS
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS

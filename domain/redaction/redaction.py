@@ -26,7 +26,7 @@ from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, OWN_LABELS, TASK_LABEL
 from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM
-from ganger.domain.volumes.needs import volume_needs
+from ganger.domain.volumes.facts import volume_needs
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
 

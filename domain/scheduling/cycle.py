@@ -16,7 +16,9 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube import messages as texts
+from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
+from ganger.domain.log.decision_events import findings_digest
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import (
     ClaimPayload,
@@ -33,15 +35,13 @@ from ganger.domain.log.events import (
     ResourceClaimAdded,
     ShapeFinding,
 )
-from ganger.domain.log.findings_digest import findings_digest
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.branches import pending_in
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.diagnosis import diagnose
-from ganger.domain.scheduling.findings import group_findings, shape_finding, shape_findings
-from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
+from ganger.domain.scheduling.gang import Misfit
+from ganger.domain.scheduling.group_to_try import GroupToTry, pending_in
 from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, forget_assumed, run_tree
 from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
 from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
@@ -252,13 +252,13 @@ def _try_pod(policy: Policy, entity: Entity, now: int) -> _Found:
     diagnosis = diagnose(usage, shape)
     if diagnosis.failed:
         fault = Fault(Rule.FILTER, diagnosis.message)
-        return _Found("error", fault=fault, shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
+        return _Found("error", fault=fault, shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
     if not diagnosis.total:
-        return _Found("unschedulable", shapes=(shape_finding(shape, diagnosis, (pod.key,)),))
+        return _Found("unschedulable", shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
     # 3. Look for a node on which preemption makes the Pod fit.
     preemption = preempt_for_pod(policy, entity, diagnosis, now)
     prefix = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
-    finding = shape_finding(shape, diagnosis, (pod.key,), f"{prefix}preemption: {preemption.text}")
+    finding = _shape_finding(shape, diagnosis, (pod.key,), f"{prefix}preemption: {preemption.text}")
     return _refused(entity, preemption, shapes=(finding,), claims=diagnosis.deallocations)
 
 
@@ -366,3 +366,73 @@ def _domain_nodes(state: State, tree: Tree, *, constrained: bool = False) -> Ite
         yield from (str(state.pods[key].node) for key in state.members_of(tree.group.key).bound)
     for child in tree.children:
         yield from _domain_nodes(state, child, constrained=constrained)
+
+
+# What an attempt found, as the fields of its event.
+
+
+def group_findings(state: State, outcome: GroupOutcome, answer: str | None) -> tuple[GroupFinding, ...]:
+    """One finding for each group of the tree, parents first; `answer` is the message of preemption."""
+    return tuple(_group_findings(state, outcome, None, answer))
+
+
+def _group_findings(
+    state: State, outcome: GroupOutcome, parent: str | None, answer: str | None
+) -> Iterator[GroupFinding]:
+    group, refused = outcome.branch.group, outcome.status is GroupStatus.UNSCHEDULABLE
+    leaf = outcome.branch.is_leaf
+    own_refusal = leaf and refused and outcome.refused_with is None
+    yield GroupFinding(
+        created=state.members_of(group.key).created if leaf else len(outcome.branch.children),
+        domain=outcome.domain,
+        fitted=tuple(placed.pod.key for placed in outcome.placed) if own_refusal else (),
+        group=group.subject,
+        message=texts.with_preemption(outcome.text, answer) if refused and answer else outcome.text,
+        minimum=group.min_count,
+        parent=parent,
+        placed=len(outcome.placed),
+        placements=outcome.placements,
+        policy=group.policy,
+        refused_with=outcome.refused_with,
+        remaining=outcome.remaining,
+        scheduled=outcome.scheduled,
+        status=outcome.status.value,
+        text=outcome.text,
+        topology_key=group.topology_key,
+        untried=tuple(pod.key for pod in outcome.untried),
+    )
+    for child in outcome.children:
+        yield from _group_findings(state, child, group.subject, answer)
+
+
+def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
+    """For each PodGroup in turn, one finding for each shape and message, with all its members."""
+    findings: list[ShapeFinding] = []
+    for below in outcome.each():
+        merged: dict[tuple[PodShape, str], Misfit] = {}
+        for misfit in below.misfits:
+            key = (misfit.shape.without_claims, misfit.diagnosis.message)
+            if key in merged:
+                merged[key].pods.extend(misfit.pods)
+            else:
+                merged[key] = Misfit(misfit.shape, misfit.diagnosis, list(misfit.pods))
+        findings += (
+            _shape_finding(misfit.shape, misfit.diagnosis, tuple(pod.key for pod in misfit.pods))
+            for misfit in merged.values()
+        )
+    return tuple(findings)
+
+
+def _shape_finding(
+    shape: PodShape, diagnosis: Diagnosis, pods: tuple[str, ...], preemption: str | None = None
+) -> ShapeFinding:
+    """Why `pods`, which have one `shape`, fit on no node; `preemption` is added to the message."""
+    message = diagnosis.message if preemption is None else f"{diagnosis.message} {preemption}"
+    return ShapeFinding(
+        message=message,
+        nodes=diagnosis.nodes,
+        pods=pods,
+        requests=shape.stated_requests,
+        resources=diagnosis.resources,
+        total=diagnosis.total,
+    )

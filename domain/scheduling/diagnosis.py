@@ -5,7 +5,7 @@ from itertools import compress
 import msgspec
 import numpy as np
 
-from ganger.domain.kube.fit_error import fit_error
+from ganger.domain.kube.messages import fit_error
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import Amount, at_rest
 from ganger.domain.log.events import DevicesDeallocated, NodeReason, ResourceFinding

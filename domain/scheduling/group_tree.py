@@ -30,12 +30,11 @@ from ganger.domain.scheduling.fewest_racks import in_fewest_racks
 from ganger.domain.scheduling.gang import Misfit, run_leaf
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.homogeneity import Fault, Rule
-from ganger.domain.scheduling.place_in_all_domains import can_fill_domains, fill_domains
 from ganger.domain.scheduling.placement_score import best_domain
 from ganger.domain.scheduling.placements import UndeterminedDomain, candidates, most_nominated
 from ganger.domain.scheduling.quorum import QuorumCheck, quorum
 from ganger.domain.scheduling.shortfall import shortfall, shortfalls
-from ganger.domain.scheduling.survey_domains import can_survey, survey
+from ganger.domain.scheduling.survey_domains import can_fill_domains, can_survey, fill_domains, survey
 from ganger.domain.state.objects import Pod
 
 

@@ -4,11 +4,10 @@ from collections.abc import Callable, Sequence
 from functools import cache
 
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.branches import branch_of, members_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.reservation import Reservation
-from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.group_to_try import GroupToTry, branch_of, members_of
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policy import (

@@ -10,7 +10,7 @@ from typing import Any, ClassVar, NamedTuple, Protocol, TypeAlias
 import msgspec
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.preemption_answers import PreemptionAnswer
+from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member

@@ -16,7 +16,7 @@ import numpy as np
 
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.log.preemption_answers import PreemptionAnswer
+from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.nodes.filter import Evaluation, evaluate, fits
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage

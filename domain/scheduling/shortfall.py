@@ -6,7 +6,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube import messages as texts
-from ganger.domain.kube.fit_error import fit_error
+from ganger.domain.kube.messages import fit_error
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS, at_rest, shortage
 from ganger.domain.log.events import PlacementFinding

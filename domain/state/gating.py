@@ -9,9 +9,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.messages import skipped
+from ganger.domain.state.conditions import flaw_of
 from ganger.domain.state.gpu.minimum import lacks_task, leaders_are_enough
 from ganger.domain.state.group_forest import Chain
-from ganger.domain.state.incomplete_tree import flaw_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
 from ganger.domain.state.queue import OWN_PLUGIN, Lane, QueueGate
 from ganger.domain.state.state import State

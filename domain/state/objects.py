@@ -17,14 +17,14 @@ from typing import TYPE_CHECKING, Any, Final, Generic, Literal, TypeAlias, TypeV
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.devices.claim_entries import ClaimEntry
+from ganger.domain.devices.resource_claims import ClaimEntry
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import KeptUid, uid_text
 from ganger.domain.log.events import Deletion, Wait
 from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, ExtendedClaim, Generated
-from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.volumes.facts import VolumeNeeds
 
 PREEMPT_LOWER = "PreemptLowerPriority"
 """The preemption policy of Pods and groups that name none."""

@@ -22,9 +22,8 @@ import msgspec
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.demand_classes import DemandClasses
-from ganger.domain.state.namespace_lines import NamespaceLines
 from ganger.domain.state.objects import copies
-from ganger.domain.state.refused import Demand, Refused, SortKey
+from ganger.domain.state.refused import Demand, NamespaceLines, Refused, SortKey
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time

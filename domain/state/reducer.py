@@ -39,10 +39,9 @@ from ganger.domain.nodes.plugins.claims.claimant import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
-from ganger.domain.state.claims.claim_changes import changed_by
-from ganger.domain.state.conditions import write_failed_binding
+from ganger.domain.state.claims.claim_changes import changed_by, keep_choice
+from ganger.domain.state.conditions import reported, reports_incomplete, write_failed_binding
 from ganger.domain.state.gpu import fold as gpu
-from ganger.domain.state.incomplete_tree import reported, reports_incomplete
 from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
 from ganger.domain.state.objects import (
     DISRUPTION_TARGET,
@@ -90,7 +89,6 @@ from ganger.domain.state.stored_manifests import (
     run_time,
     service_in,
 )
-from ganger.domain.state.unconfirmed import keep_choice
 
 
 def apply(state: State, event: ev.Event) -> State:

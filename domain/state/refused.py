@@ -1,7 +1,8 @@
-"""The refused entities under the policy `gpu`, by what they need.
+"""The queue's indexes for the policy `gpu`: refused entities by what they need, waiting ones by namespace.
 
-No queueing hint wakes them. Instead, the cycle checks once for each distinct demand whether the free capacity
-could meet it (`scheduling/gpu/retry`). So a thousand entities with the same demand cost as much as one.
+No queueing hint wakes a refused entity. Instead, the cycle checks once for each distinct demand whether the
+free capacity could meet it (`scheduling/gpu/retry`). So a thousand entities with the same demand cost as much
+as one.
 """
 
 from bisect import bisect_left, insort
@@ -64,3 +65,31 @@ class Refused:
             del line[bisect_left(line, (order, name))]
             if not line:
                 del self.lines[demand]
+
+
+# The waiting entities of each namespace in their order, as the fair order of the policy `gpu` needs them.
+
+
+class NamespaceLines:
+    """Each entity stands in the line `lines[namespace]`. No line is empty."""
+
+    def __init__(self) -> None:
+        self.lines: dict[str, Line] = {}
+        self._filed_under: dict[str, SortKey] = {}
+
+    def copy(self) -> "NamespaceLines":
+        other = NamespaceLines()
+        other.lines = {namespace: line.copy() for namespace, line in self.lines.items()}
+        other._filed_under = self._filed_under.copy()
+        return other
+
+    def add(self, name: str, order: SortKey) -> None:
+        self._filed_under[name] = order
+        insort(self.lines.setdefault(order[NAMESPACE], []), (order, name))
+
+    def discard(self, name: str) -> None:
+        if (order := self._filed_under.pop(name, None)) is not None:
+            line = self.lines[order[NAMESPACE]]
+            del line[bisect_left(line, (order, name))]
+            if not line:
+                del self.lines[order[NAMESPACE]]

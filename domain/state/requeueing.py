@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
-from ganger.domain.log.findings_digest import findings_digest
+from ganger.domain.log.decision_events import findings_digest
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.backoff import backoff_us, due_after

@@ -32,8 +32,7 @@ from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.claims.gpu_claims import GpuClaims, classes_for_gpus
-from ganger.domain.state.gpu.part import GpuPart
-from ganger.domain.state.gpu.residents import Residents
+from ganger.domain.state.gpu.part import GpuPart, Residents
 from ganger.domain.state.group_forest import Chain, Forest, Tree
 from ganger.domain.state.objects import (
     COMPOSITE,

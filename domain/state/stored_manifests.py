@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.devices.claim_entries import claim_entries, generated_claims
+from ganger.domain.devices.resource_claims import claim_entries, generated_claims
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, peer_of
@@ -36,7 +36,7 @@ from ganger.domain.state.objects import (
     Rack,
     SchedulingSpec,
 )
-from ganger.domain.volumes.needs import volume_needs
+from ganger.domain.volumes.facts import volume_needs
 
 RUN_SECONDS = "ganger.dev/run-seconds"
 """Annotation: how long the simulated kubelet lets the Pod run, in whole seconds of at most ten digits."""

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 from ganger.cli.console import note, warn
 from ganger.cli.counts import counted
 from ganger.cli.errors import CannotDo
-from ganger.domain.admission.documents import Document
-from ganger.domain.admission.documents.limits import MOST_VALUES
+from ganger.domain.admission.documents import MOST_VALUES, Document
 from ganger.domain.errors import Refused
 from ganger.domain.workloads.other_kinds import CHANGE_PODS, is_skipped
 from ganger.sources.saved.reader import read_saved

@@ -8,8 +8,7 @@ from typing import Any
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.budgets import Counted
-from ganger.domain.state.conditions import pod_messages
-from ganger.domain.state.incomplete_tree import reports_incomplete
+from ganger.domain.state.conditions import pod_messages, reports_incomplete
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State

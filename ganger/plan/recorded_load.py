@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
-from ganger.domain.kube.taint_meanings import may_be_tolerated
+from ganger.domain.kube.taints import may_be_tolerated
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical

@@ -13,7 +13,7 @@ from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import random_uid
-from ganger.worker.schedulable import Listener
+from ganger.worker.cycle_worker import Listener
 
 
 class UnloggedCluster:

@@ -8,8 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeAlias
 
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.needs import Need
+from ganger.domain.gpus.cards import Gpus, Need
 from ganger.report.rows import Capacity, Health, JobRow, Period, lasting
 
 

@@ -11,10 +11,9 @@ import msgspec
 
 from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.errors import CorruptLog
-from ganger.domain.gpus.cards import Gpus
+from ganger.domain.gpus.cards import Gpus, Need
 from ganger.domain.gpus.counts import GpuCounts, PodGpus, total_of
 from ganger.domain.gpus.fractions import fraction_in
-from ganger.domain.gpus.needs import Need
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject

@@ -11,8 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.needs import Need
+from ganger.domain.gpus.cards import Gpus, Need
 from ganger.domain.jobs.life import Life, Stage
 from ganger.domain.kube.taints import Taint
 

@@ -13,8 +13,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.needs import Need
+from ganger.domain.gpus.cards import Gpus, Need
 from ganger.domain.jobs.life import Life, Stage, stage_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader

@@ -6,9 +6,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from ganger.domain.gpus.cards import Need
 from ganger.domain.gpus.counts import GpuCounts
-from ganger.domain.gpus.needs import Need
-from ganger.domain.kube.node_readiness import is_ready
+from ganger.domain.kube.node_facts import is_ready
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment

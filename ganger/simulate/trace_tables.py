@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.durations import nanoseconds_in
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, nanoseconds_in
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import open_archive, read_lines
 

@@ -7,8 +7,7 @@ from typing import Any, Final, NamedTuple
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import Gpus, cards_of
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_readiness import is_ready
+from ganger.domain.kube.node_facts import NodeFacts, is_ready
 from ganger.domain.kube.resources import PODS, amounts_of
 from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Pod

@@ -53,8 +53,7 @@ from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.cycle_worker import Limits, Worker
-from ganger.worker.livelock import bounded_steps
+from ganger.worker.cycle_worker import Limits, Worker, bounded_steps
 
 _streams = count(1)
 

@@ -20,8 +20,8 @@ from ganger.testing.manifests import Manifest
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers.manager import ControllerManager
+from ganger.worker.cycle_worker import bounded_steps
 from ganger.worker.kubelet import Kubelet
-from ganger.worker.livelock import bounded_steps
 from ganger.worker.object_views import as_stored, record_of
 
 

@@ -16,7 +16,7 @@ from ganger.why.explaining.explain import attempt_at, explain
 from ganger.why.explaining.question import Binding
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.clocks import START
-from ganger.worker.livelock import bounded_steps
+from ganger.worker.cycle_worker import bounded_steps
 
 
 def fact(manifest: Manifest, change: str = "Added") -> ev.Payload:

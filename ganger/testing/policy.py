@@ -8,13 +8,13 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.gpu.contenders import begin_of_hold
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
 from ganger.domain.scheduling.gpu.holds import change_of_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import deadline_of, latest_end
 from ganger.domain.state.gpu.pauses import preemption_pause

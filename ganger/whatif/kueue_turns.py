@@ -8,8 +8,8 @@ from msgspec.structs import asdict, replace
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction
+from ganger.domain.quota.cycles import settle
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.quota.settle import settle
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading

@@ -1,14 +1,16 @@
 """The changes of one request: objects are admitted one after the other, and each sees the ones before it."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Generic, TypeVar
 
 import msgspec
 
 from ganger.domain.admission import admit
+from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
 from ganger.domain.admission.deletion import Removal, delete, ended, release
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
+from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, alpha_version_of, group_in
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import TERMINAL_PHASES, Group, PriorityClassFacts
@@ -24,7 +26,6 @@ from ganger.worker.object_views import (
     records_of,
     visible_of,
 )
-from ganger.worker.workload_groups import groups_made_of, groups_needed
 
 Result = TypeVar("Result")
 
@@ -270,7 +271,7 @@ class Batch:
             return self._remove(Removal(kind=kind, key=key, object=None))
         if admitted.change != "unchanged":
             # The PodGroups that the object needs come first in the log, so that a replay finds them.
-            for group in list(groups_needed(self, kind, admitted.object)):
+            for group in list(_groups_needed(self, kind, admitted.object)):
                 self.apply(group, namespace=None)
             known = (kind.name, key) in self._changed or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
@@ -294,7 +295,7 @@ class Batch:
             return RequestOutcome(kind, key, "terminating", removal.object)
         # A Workload's generated PodGroups are removed with it. The removal of a Pod or a group may let its
         # terminating parent go too.
-        for name in groups_made_of(self, before) if kind is WORKLOAD else ():
+        for name in _groups_made_of(self, before) if kind is WORKLOAD else ():
             self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
         self._record(kind, key, None)
         self.payloads.append(_deleted_payload(kind, key, before))
@@ -375,3 +376,61 @@ def _group_of(pod: Mapping[str, Any]) -> str | None:
     """The key of the Pod's PodGroup; None without one."""
     name = pod["spec"].get("schedulingGroup", {}).get("podGroupName")
     return None if name is None else f"{pod['metadata']['namespace']}/{name}"
+
+
+# The PodGroups that a simulated cluster makes for Pods with the `workloadRef` of Kubernetes 1.35.
+
+
+def _groups_needed(world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+    """The PodGroups to apply because the admitted `manifest` is stored."""
+    if kind is POD and (named := _named_by(manifest)) is not None:
+        namespace, (owner, name, template) = manifest["metadata"]["namespace"], named
+        workload = world.get(WORKLOAD.name, f"{namespace}/{owner}")
+        is_missing = world.get(POD_GROUP.name, f"{namespace}/{name}") is None
+        if workload is not None and is_missing and (group := group_in(workload, name, template)):
+            yield group
+    elif kind is WORKLOAD and _is_of_1_35(manifest):
+        pods = filter(None, map(_named_by, _in_namespace_of(world, POD, manifest)))
+        gangs = {name: template for owner, name, template in pods if owner == manifest["metadata"]["name"]}
+        for name, template in sorted((gangs | _groups_made_of(world, manifest)).items()):
+            if (group := group_in(manifest, name, template)) is not None:
+                yield group
+
+
+def _groups_made_of(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
+    """The template of each PodGroup that was made of `workload`, by the name of the group."""
+    groups = (
+        filter(_is_of_1_35, _in_namespace_of(world, POD_GROUP, workload)) if _is_of_1_35(workload) else ()
+    )
+    return {
+        group["metadata"]["name"]: reference["templateName"]
+        for group in groups
+        if (reference := group["spec"].get("workloadRef", {})).get("workloadName")
+        == workload["metadata"]["name"]
+    }
+
+
+def _named_by(pod: Mapping[str, Any]) -> tuple[str, str, str] | None:
+    """The names of the Workload, the PodGroup and the template of a Pod with a `workloadRef`."""
+    match pod["spec"]:
+        case {
+            "workloadRef": {"name": owner, "podGroup": template},
+            "schedulingGroup": {"podGroupName": name},
+        }:
+            return owner, name, template
+        case _:
+            return None
+
+
+def _is_of_1_35(manifest: Mapping[str, Any]) -> bool:
+    return alpha_version_of(manifest["metadata"].get("annotations")) == V1ALPHA1
+
+
+def _in_namespace_of(
+    world: OtherObjects, kind: Kind, workload: Mapping[str, Any]
+) -> Iterator[Mapping[str, Any]]:
+    """The objects of `kind` in the namespace of `workload`."""
+    prefix = f"{workload['metadata']['namespace']}/"
+    return filter(
+        None, (world.get(kind.name, key) for key in world.keys_of(kind.name) if key.startswith(prefix))
+    )

@@ -7,25 +7,65 @@ transaction. A decision that is no longer valid when it is committed is dropped,
 
 import math
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
-from ganger.domain.errors import PositionConflict
+from ganger.domain.errors import GangerError, PositionConflict
 from ganger.domain.log.envelope import SCHEDULER
-from ganger.domain.log.events import Event, GroupAttempted
+from ganger.domain.log.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
 from ganger.domain.state.pre_bind import binding_events, next_timeout
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
+from ganger.store.fair_lock import FairLock
 from ganger.worker import kubelet, podgc
-from ganger.worker.clocks import VirtualClock
+from ganger.worker.clocks import Clock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager
-from ganger.worker.livelock import bounded_steps
-from ganger.worker.schedulable import Schedulable
+
+if TYPE_CHECKING:
+    from ganger.worker.batch import Batch
+
+Listener = Callable[[State, Sequence[Event]], None]
+
+PATIENCE: Final = 64
+"""After a run was lost because another process wrote, so many decisions are committed one by one. Losing a
+run is slower than a few syncs of the disk."""
+
+_SPARE_STEPS: Final = 10_000
+
+
+class Schedulable(Protocol):
+    """A State that can be decided on and changed. `Cluster` documents each member."""
+
+    clock: Clock
+    lock: FairLock
+    jumps: int
+
+    @property
+    def state(self) -> State: ...
+
+    @property
+    def is_observed(self) -> bool: ...
+
+    def listen(self, listener: Listener) -> None: ...
+
+    def unlisten(self, listener: Listener) -> None: ...
+
+    def refresh(self) -> list[Event]: ...
+
+    def new_batch(self) -> "Batch": ...
+
+    def append(
+        self, payloads: Sequence[Payload], *, actor: str, cause: int | None = None, epoch: int | None = None
+    ) -> list[Event]: ...
+
+    def commit(self, decision: Decision, *, epoch: int | None = None) -> list[Event]: ...
+
+    def commit_run(self, decisions: Iterable[Decision], *, epoch: int | None = None) -> list[Event]: ...
 
 
 class Limits(NamedTuple):
@@ -44,10 +84,6 @@ UNHURRIED: Final = Limits()
 
 LIVE: Final = Limits(seconds=0.05)
 """For a server: other threads wait for the State, and the first entity of a run for its commit."""
-
-PATIENCE: Final = 64
-"""After a run was lost because another process wrote, so many decisions are committed one by one. Losing a
-run is slower than a few syncs of the disk."""
 
 
 class Decider:
@@ -313,3 +349,17 @@ class _Run:
             if decision is not None:
                 self.made.append((decision, began))
         self.exhausted = True
+
+
+class Livelock(GangerError):
+    """A simulated cluster makes steps without end, although it gets no requests."""
+
+
+def bounded_steps(state: State) -> Iterator[int]:
+    """Count the steps of such a loop, and raise Livelock after far more steps than the Pods can need.
+
+    The bound is quadratic, since the end of each Pod can make all other Pods try again.
+    """
+    limit = _SPARE_STEPS + 4 * len(state.pods) ** 2
+    yield from range(limit)
+    raise Livelock(f"the cluster has not settled after {limit} steps: this is a livelock")

@@ -13,7 +13,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
 from ganger.domain.state.budgets import Counted, counted
-from ganger.domain.state.incomplete_tree import as_of
+from ganger.domain.state.conditions import as_of
 from ganger.domain.state.objects import Condition, Group, NodeRecord, Pod, StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME

@@ -2,26 +2,38 @@
 
 import json
 import os
+import socket
 import sqlite3
+import threading
 import time
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from itertools import chain
 from pathlib import Path
+from typing import Final
+from weakref import WeakValueDictionary
 
 from sqlalchemy import URL, Connection, Engine, create_engine, event
-from sqlalchemy.exc import OperationalError
+from sqlalchemy.exc import InvalidatePoolError, OperationalError
+from sqlalchemy.pool import ConnectionPoolEntry
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
+from ganger.store.change_feed import HEADS, Positions, readable
 from ganger.store.databases.backend import DiskUse
-from ganger.store.databases.file_identity import FileIdentity
-from ganger.store.databases.poll import FilePoll
-from ganger.store.databases.write_queue import LOCKED, write_queue_of
 from ganger.store.disks import is_disk_full, warn_once_of_network_disk
+from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
+from ganger.store.fair_lock import FairLock
 from ganger.store.location import sqlite_path
 from ganger.store.retention.stored_lines import packed
 from ganger.store.rows import Rows, StreamRow
+
+LOCKED: Final = "is locked by another process or connection: try again"
+"""SQLite does not tell who has the lock."""
+
+SHORTEST_S: Final = 0.01
+LONGEST_S: Final = 0.1
+"""How often the file is checked: often after a change, then less and less often."""
 
 PAGE_SIZE = 8192
 """Bytes. With 4096, lines of more than a kilobyte cost twice the writes; larger gains nothing."""
@@ -72,6 +84,82 @@ _PERHAPS_FULL = (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
 """SQLite reports these if it cannot create or extend the -shm or -wal file."""
 
 
+# The queue in which the threads of this process wait to write to an SQLite file.
+#
+# SQLite has no queue: a writer that finds the file locked sleeps for up to 100 ms, and tries again. Among
+# busy threads, it can miss every chance until its timeout. Source: `sqliteDefaultBusyCallback` in SQLite's
+# main.c.
+
+
+class WriteQueue:
+    """Lets threads write in the order in which they came."""
+
+    def __init__(self) -> None:
+        self._lock = FairLock()
+        self._last_begin = 0.0
+        self._is_writing = False
+
+    @contextmanager
+    def writing(self, engine: Engine, where: str, timeout_s: float) -> Iterator[Connection]:
+        """Begin a transaction of `engine` after those of earlier threads.
+
+        A thread waits as long as the queue moves. Raises StoreLocked if no write has begun for `timeout_s`.
+        """
+        arrival = time.monotonic()
+        if not self._lock.acquire(lambda: max(arrival, self._last_begin) + timeout_s - time.monotonic()):
+            reason = "is busy with a long write of this process: try again" if self._is_writing else LOCKED
+            raise StoreLocked(f"the store {where} {reason}")
+        try:
+            with engine.begin() as connection:
+                self._last_begin, self._is_writing = time.monotonic(), True
+                yield connection
+        finally:
+            self._is_writing = False
+            self._lock.release()
+
+
+_queues: WeakValueDictionary[tuple[int, str], WriteQueue] = WeakValueDictionary()
+_queues_lock = threading.Lock()
+
+
+def _write_queue_of(file: str) -> WriteQueue:
+    """Return this process's queue for `file`, which it may have opened several times."""
+    with _queues_lock:
+        return _queues.setdefault((os.getpid(), os.path.realpath(file)), WriteQueue())
+
+
+# Changes of an SQLite file, found by polling.
+#
+# `PRAGMA data_version` costs a few microseconds. Its value changes when another connection has committed.
+
+
+class FilePoll:
+    """Polls on `connection`, which no other code may use from here on. `file` identifies its file."""
+
+    def __init__(self, connection: sqlite3.Connection, file: Callable[[], object] = lambda: None) -> None:
+        self._file, self._opened = file, file()
+        self._connection = connection
+        self._version: int | None = None
+        self._pause_s = SHORTEST_S
+        self._due = 0.0
+
+    def wait(self, woken: socket.socket) -> Positions:
+        readable([woken], self._due - time.monotonic())
+        if time.monotonic() < self._due:
+            return []
+        if self._file() != self._opened:
+            raise StoreRemoved("the file of the store was removed or replaced")
+        (version,) = self._connection.execute("PRAGMA data_version").fetchone()
+        changed = version != self._version
+        self._version = version
+        self._pause_s = SHORTEST_S if changed else min(self._pause_s * 1.1, LONGEST_S)
+        self._due = time.monotonic() + self._pause_s
+        return self._connection.execute(HEADS).fetchall() if changed else []
+
+    def close(self) -> None:
+        self._connection.close()
+
+
 class SQLite:
     """The SQLite backend."""
 
@@ -82,7 +170,7 @@ class SQLite:
         path = sqlite_path(url)
         self._where = url.database or ""
         self._timeout_s = float(str(url.query.get("timeout", BUSY_TIMEOUT_S)))
-        self._write_queue = write_queue_of(self._where)
+        self._write_queue = _write_queue_of(self._where)
         self._path, self._read_only = path and path.resolve(), read_only
         if self._path and durable:
             warn_once_of_network_disk(self._path.parent)
@@ -277,3 +365,55 @@ def _stream_row(connection: Connection, name: str) -> StreamRow | None:
         (name,),
     ).one_or_none()
     return None if row is None else StreamRow(*row)
+
+
+# Notices that an SQLite file was removed or replaced. An open connection goes on with the old file.
+#
+# SQLite finds the write-ahead log by the name of the database. The log of the old file would damage a new
+# one, and it has the last commits of the old one, so ganger neither uses nor deletes it. Source:
+# sqlite.org/howtocorrupt.html, "Unlinking or renaming a database file while in use".
+
+
+class FileIdentity:
+    """Makes each transaction of `engine` use the file that is at `path` now."""
+
+    def __init__(self, engine: Engine, path: Path) -> None:
+        self.may_create = True
+        self._path = path.resolve()
+        self._wal_path = Path(f"{self._path}-wal")
+        self._file: int | None = None
+        self._wal: int | None = None
+        event.listen(engine, "do_connect", self._connecting)
+        event.listen(engine, "checkout", self._checked_out)
+
+    def current(self) -> int | None:
+        """The inode of the file; None if there is no file."""
+        return _inode(self._path)
+
+    def _connecting(self, _dialect: object, record: ConnectionPoolEntry, *_: object) -> None:
+        found = self.current()
+        if found != self._file and self._wal is not None:
+            if self._wal == _inode(self._wal_path):
+                raise NotAStore(
+                    f"the store {self._path} was removed or replaced while in use, but not its -wal file: "
+                    "stop ganger, move the -wal and -shm files away, and start it again"
+                )
+            self._wal = None
+        if found is None and not self.may_create:
+            raise StoreRemoved(f"the store {self._path} was removed")
+        record.info["file"] = found
+
+    def _checked_out(self, _connection: object, record: ConnectionPoolEntry, _proxy: object) -> None:
+        found = self.current()
+        if found is None or record.info["file"] not in (None, found):
+            raise InvalidatePoolError
+        record.info["file"], self.may_create = found, False
+        if found != self._file or self._wal is None:
+            self._file, self._wal = found, _inode(self._wal_path)
+
+
+def _inode(path: Path) -> int | None:
+    try:
+        return path.stat().st_ino
+    except OSError:
+        return None

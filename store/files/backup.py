@@ -25,6 +25,7 @@ from sqlalchemy import Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical
+from ganger.store.beginning_rows import Origin, read_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import Head
 from ganger.store.engine import Store
@@ -33,7 +34,6 @@ from ganger.store.files.archive import FORMAT as LOG_FORMAT
 from ganger.store.files.archive import Archive, Claim, export_log, parse_header, read_archive
 from ganger.store.files.compression import decompressed, read_lines
 from ganger.store.files.importing import CHUNK, write_archive
-from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.log import EventLog
 from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import check_beginning

@@ -7,12 +7,11 @@ from typing import Final
 from sqlalchemy import Connection
 
 from ganger.store.append import PendingRows
-from ganger.store.beginning_rows import write_start
+from ganger.store.beginning_rows import Origin, write_origin, write_start
 from ganger.store.chain import Head
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.files.archive import Archive, Content, read_archive
-from ganger.store.fork_origins import Origin, write_origin
 from ganger.store.rows import StreamRow
 from ganger.store.verify import Progress
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.node_names import compressed
+from ganger.domain.kube.wording import compressed
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,8 @@ import msgspec
 import pytest
 import yaml
 
+from ganger.domain.admission.admit import IGNORED_IN_POD_SPEC
 from ganger.domain.admission.api_types.structs import fields_of
-from ganger.domain.admission.not_modelled import IGNORED_IN_POD_SPEC
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.policy import GpuPolicy

@@ -5,7 +5,7 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.gpus.needs import Need
+from ganger.domain.gpus.cards import Need
 from ganger.domain.kube.taints import Taint, Toleration
 from ganger.report.idle import idle_time
 from ganger.report.rows import Capacity, Health, JobRow, Period

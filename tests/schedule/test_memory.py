@@ -16,7 +16,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
 from ganger.domain.state import queue, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.state.gpu import residents
+from ganger.domain.state.gpu import part as residents
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs import makers
 from ganger.domain.workloads.jobs.owners import JOB_NAME

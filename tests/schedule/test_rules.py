@@ -13,8 +13,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.scheduling.cycle import decide
+from ganger.domain.state.conditions import as_of
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.state.incomplete_tree import as_of
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State

@@ -14,6 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.log.envelope import Draft
+from ganger.store.beginning_rows import Origin, read_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store, open_store, upgrade_store
@@ -21,7 +22,6 @@ from ganger.store.errors import BadBackup, StaleEpoch, StoreNotEmpty
 from ganger.store.files.archive import export_log
 from ganger.store.files.backup import TAKEOVERS, Saved, check_backup, restore_backup, write_backup
 from ganger.store.files.importing import import_log
-from ganger.store.fork_origins import Origin, read_origin
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
 from ganger.store.verify import verify

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
-from ganger.store.databases import listen
+from ganger.store.databases import postgres as listen
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from support.commands.forking import Forked

@@ -80,8 +80,8 @@ def test_a_paused_writer_is_passed_by_and_goes_on_with_what_came_meanwhile(
 
 @pytest.fixture
 def quick_checks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.store.databases.listen.CHECK_S", 0.02)
-    monkeypatch.setattr("ganger.store.databases.listen.STALLED_S", 0.1)
+    monkeypatch.setattr("ganger.store.databases.postgres.CHECK_S", 0.02)
+    monkeypatch.setattr("ganger.store.databases.postgres.STALLED_S", 0.1)
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from ganger.cli.text.whatif import render_whatif
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, kind_named
-from ganger.domain.volumes.choice import with_selected_node
+from ganger.domain.volumes.facts import with_selected_node
 from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod
 from ganger.testing.memory_cluster import MemoryCluster

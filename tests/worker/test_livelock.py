@@ -7,10 +7,11 @@ from ganger.domain.scheduling.cycle import decide_for
 from ganger.testing import memory_cluster, memory_log
 from ganger.testing.manifests import node, pod
 from ganger.testing.memory_cluster import MemoryCluster
-from ganger.worker import cycle_worker, livelock
+from ganger.worker import cycle_worker
+from ganger.worker import cycle_worker as livelock
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.livelock import Livelock
+from ganger.worker.cycle_worker import Livelock
 
 TOO_LARGE = (node("n", cpu="1"), pod("p", cpu="2"))
 

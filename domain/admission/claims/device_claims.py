@@ -21,6 +21,7 @@ from ganger.domain.admission.api_types.structs import as_go_prints
 from ganger.domain.admission.claims.checks import (
     Faults,
     at_most,
+    full_attribute_name,
     items_at,
     one_of,
     optional_name,
@@ -29,7 +30,6 @@ from ganger.domain.admission.claims.checks import (
     unique,
 )
 from ganger.domain.admission.claims.device_classes import MOST_ITEMS, device_selector_faults, opaque_faults
-from ganger.domain.admission.claims.device_names import full_attribute_name
 from ganger.domain.admission.claims.device_taints import device_toleration_faults
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.kube.kinds import NAMESPACE

@@ -15,10 +15,10 @@ from ganger.domain.admission.claims.checks import (
     driver_name,
     one_of,
     optional_name,
+    pool_name,
     required_fields,
     required_name,
 )
-from ganger.domain.admission.claims.device_names import pool_name
 
 _EFFECTS = ("NoExecute", "NoSchedule", "None")
 

@@ -21,15 +21,16 @@ from ganger.domain.admission.api_types.structs import as_go_prints, json_name
 from ganger.domain.admission.claims.checks import (
     Faults,
     at_most,
+    attribute_name,
     driver_name,
     items_at,
     optional_name,
+    pool_name,
     required_fields,
     required_name,
     unchanged,
     unique,
 )
-from ganger.domain.admission.claims.device_names import attribute_name, pool_name
 from ganger.domain.admission.claims.device_taints import device_taint_faults
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver

@@ -1,26 +1,44 @@
-"""PersistentVolumes: defaults and validation.
+"""PersistentVolumes, and the sources of volumes, which Pods have too: defaults and validation.
 
 Source: Kubernetes 1.37, pkg/apis/core/validation.
 """
 
 from collections.abc import Mapping
+from typing import Any
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.affinity import node_selector_faults
+from ganger.domain.admission.api_types.core import SharedVolumeSources
 from ganger.domain.admission.api_types.storage import (
     PersistentVolume,
     PersistentVolumeSource,
     PersistentVolumeSpec,
     PersistentVolumeStatus,
 )
-from ganger.domain.admission.api_types.structs import as_go_prints
-from ganger.domain.admission.claims.checks import Faults, one_of, optional_name, required_fields, unchanged
+from ganger.domain.admission.api_types.structs import as_go_prints, fields_of, json_name
+from ganger.domain.admission.claims.checks import (
+    Faults,
+    driver_name,
+    one_of,
+    optional_name,
+    required_fields,
+    unchanged,
+)
 from ganger.domain.admission.claims.other_writers import keep_of_controllers
 from ganger.domain.admission.claims.volume_claims import VOLUME_MODES, access_mode_faults
-from ganger.domain.admission.claims.volume_sources import source_faults, sources_in
 from ganger.domain.kube.quantities import parse_quantity
 
 _RECLAIM_POLICIES = ("Delete", "Recycle", "Retain")
+
+_REQUIRED = {
+    "aws_elastic_block_store": ("volume_id",),
+    "ephemeral": ("volume_claim_template",),
+    "gce_persistent_disk": ("pd_name",),
+    "iscsi": ("target_portal", "iqn"),
+    "local": ("path",),
+    "persistent_volume_claim": ("claim_name",),
+    "rbd": ("monitors", "image"),
+}
 
 
 def set_defaults(volume: PersistentVolume) -> None:
@@ -92,3 +110,22 @@ def _affinity_faults(spec: PersistentVolumeSpec) -> Faults:
 def _spec(volume: PersistentVolume) -> PersistentVolumeSpec:
     volume.spec = volume.spec or PersistentVolumeSpec()
     return volume.spec
+
+
+# Validates where the data of a volume is, as far as scheduling reads that.
+
+
+def sources_in(volume: SharedVolumeSources, among: type[SharedVolumeSources]) -> dict[str, Any]:
+    """The fields of the struct `among` that `volume` sets."""
+    return {name: source for name in fields_of(among) if (source := getattr(volume, name)) is not None}
+
+
+def source_faults(path: str, sources: Mapping[str, Any]) -> Faults:
+    for index, (name, source) in enumerate(sources.items()):
+        at = f"{path}.{json_name(name)}"
+        if index > 0:
+            yield faults.forbidden(at, "may not specify more than 1 volume type")
+        elif name == "csi":
+            yield from driver_name(f"{at}.driver", source.driver)
+        elif name in _REQUIRED:
+            yield from required_fields(at, source, *_REQUIRED[name])

@@ -9,10 +9,10 @@ from msgspec.structs import astuple
 
 from ganger.domain.admission import faults, names
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.durations import go_duration, nanoseconds_in
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, MILLION, ORDERS, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
+from ganger.domain.kube.times import go_duration, nanoseconds_in
 from ganger.domain.nodes.plugins.gpu_packing import MOST_WEIGHT
 
 if TYPE_CHECKING:  # slow to load, and `why` only writes configurations

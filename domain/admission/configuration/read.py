@@ -20,8 +20,15 @@ from ganger.domain.admission.api_types.kube_scheduler import (
     Plugins,
 )
 from ganger.domain.admission.api_types.structs import Struct, fields_of, unknown_fields
-from ganger.domain.admission.configuration.plugin_args import READERS, Fields
-from ganger.domain.admission.configuration.plugins import ABOUT_CLAIMS, IDLE, chosen, plugin_faults, unknown
+from ganger.domain.admission.configuration.plugins import (
+    ABOUT_CLAIMS,
+    IDLE,
+    READERS,
+    Fields,
+    chosen,
+    plugin_faults,
+    unknown,
+)
 from ganger.domain.admission.configuration.policy import read_policy
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, FieldError, Invalid

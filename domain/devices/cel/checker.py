@@ -8,7 +8,7 @@ from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRunti
 from ganger.domain.devices.cel.library.durations import parse_duration
 from ganger.domain.devices.cel.library.formatting import count_clauses
 from ganger.domain.devices.cel.library.registry import OVERLOADS, dispatch
-from ganger.domain.devices.cel.regex_syntax import parse_regex
+from ganger.domain.devices.cel.regex import parse_regex
 from ganger.domain.devices.cel.static_types import (
     BOOL,
     DYN,

@@ -1,18 +1,22 @@
-"""Searching with a regular expression, without backtracking.
+"""Regular expressions in the syntax of RE2: reading them, and searching without backtracking.
 
 All ways through the program advance together, one character at a time, in their order of preference. A thread
 is the position of one way in the program. Two ways at one position are one thread, so a character costs at
 most the length of the program. Steps are remembered, which builds a deterministic automaton as it is needed.
 """
 
-from collections.abc import Iterator
-from functools import lru_cache
+import re
+import sys
+import unicodedata
+from collections.abc import Callable, Iterator
+from functools import cache, lru_cache
+from itertools import accumulate
 from string import ascii_letters, digits
 from typing import TypeAlias
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CelRun
-from ganger.domain.devices.cel.regex_syntax import parse_regex
+from ganger.domain.devices.cel.lexer import CONTROL_ESCAPES
+from ganger.domain.devices.cel.values import CelRun
 
 _Threads: TypeAlias = tuple[int, ...]
 
@@ -20,6 +24,30 @@ _WORD = frozenset(ascii_letters + digits + "_")
 _MAX_REMEMBERED_STEPS = 20_000
 _STEPS_OF_A_BAD_PATTERN = 5000
 """No cache has a pattern that cannot be read, so a loop would read it in each turn."""
+
+_MAX_INSTRUCTIONS = 20_000
+_MAX_REPEAT = 1000
+_MAX_NESTING = 32
+_REPEAT = r"(?:([*+?])|\{(0|[1-9][0-9]{0,8})(,(0|[1-9][0-9]{0,8})?)?\})(\??)"
+_PERL_CLASSES = {"d": "0-9", "s": "\t\n\f\r ", "w": "0-9A-Za-z_"}
+_POSIX_CLASSES = {
+    "alnum": "0-9A-Za-z",
+    "alpha": "A-Za-z",
+    "ascii": "\0-\x7f",
+    "blank": "\t ",
+    "cntrl": "\0-\x1f\x7f",
+    "digit": "0-9",
+    "graph": "!-~",
+    "lower": "a-z",
+    "print": " -~",
+    "punct": r"!-/:-@\[-`{-~",
+    "space": "\t-\r ",
+    "upper": "A-Z",
+    "word": "0-9A-Za-z_",
+    "xdigit": "0-9A-Fa-f",
+}
+_CATEGORY = "C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?"
+_BAD_RANGE = "invalid character class range"
 
 
 def matches(run: CelRun, text: str, pattern: str) -> bool:
@@ -107,3 +135,201 @@ def _holds(anchor: str, before: str, after: str) -> bool:
         return ((before in _WORD) != (after in _WORD)) == (anchor == "b")
     neighbor = before if anchor in "A^" else after
     return not neighbor or (neighbor == "\n" and anchor in "^$")
+
+
+# Regular expressions in the syntax of RE2, read into a program.
+#
+# A program is a list of instructions; it matches when it runs past its end. Jumps are relative, so programs
+# are joined and repeated as lists (Thompson's construction).
+
+
+CharacterTest: TypeAlias = Callable[[str], bool]
+Instruction: TypeAlias = CharacterTest | tuple[int, ...] | str
+"""Take one character; or jump by each offset, the preferred one first; or assert one of `A z ^ $ b B`."""
+Program: TypeAlias = list[Instruction]
+
+
+def parse_regex(pattern: str) -> tuple[Program, int]:
+    """The program, and the steps that it took to read it. Raises SelectorRuntimeError."""
+    reader = _RegexReader(pattern)
+    program = reader.alternatives(0)
+    if reader.take(r"\)"):
+        raise reader.fault("unexpected )")
+    return program, len(pattern) + reader.copied // 16
+
+
+class _RegexReader:
+    def __init__(self, pattern: str) -> None:
+        self._pattern = pattern
+        self._at = 0
+        self._flags: set[str] = set()
+        self.copied = 0
+
+    def take(self, syntax: str) -> re.Match[str] | None:
+        if found := _compiled(syntax).match(self._pattern, self._at):
+            self._at = found.end()
+        return found
+
+    def fault(self, message: str, part: str = "") -> SelectorRuntimeError:
+        return SelectorRuntimeError(f"error parsing regexp: {message}: `{part or self._pattern}`")
+
+    def alternatives(self, depth: int) -> Program:
+        if depth > _MAX_NESTING:
+            raise self.fault("expression nests too deeply")
+        branches = [self._sequence(depth)]
+        while self.take(r"\|"):
+            branches.append(self._sequence(depth))
+        if len(branches) == 1:
+            return branches[0]
+        *starts, end = accumulate((len(branch) + 1 for branch in branches), initial=1)
+        program: Program = [tuple(starts)]
+        for branch in branches:
+            program += branch
+            program.append((end - len(program),))
+        return program
+
+    def _sequence(self, depth: int) -> Program:
+        program: Program = []
+        while not self.take(r"(?=[|)])|\Z"):
+            if found := self.take(_REPEAT):
+                raise self.fault("missing argument to repetition operator", found[0])
+            if found := self.take(r"\(\?([imsU]*)(?:-([imsU]+))?\)"):
+                self._set_flags(found)
+            elif found := self.take(r"\\Q(.*?)(?:\\E|\Z)"):
+                quoted: Program = [self._range(character, character) for character in found[1]]
+                program += quoted[:-1] + self._repeated(quoted[-1:])
+            else:
+                program += self._repeated(self._atom(depth))
+        return program
+
+    def _set_flags(self, found: re.Match[str]) -> None:
+        self._flags = (self._flags | set(found[1])) - set(found[2] or "")
+
+    def _repeated(self, body: Program) -> Program:
+        if not (found := self.take(_REPEAT)):
+            return body
+        if again := self.take(_REPEAT):
+            raise self.fault("invalid nested repetition operator", found[0] + again[0])
+        least, most = _counts(found)
+        copies = least if most is None else most
+        if not least <= copies <= _MAX_REPEAT:
+            raise self.fault("invalid repeat count", found[0])
+        self.copied += (len(body) + 1) * max(copies - 1, 0)
+        if self.copied > _MAX_INSTRUCTIONS:
+            raise self.fault("expression too large")
+        return _repeat(body, least, most, greedy=bool(found[5]) == ("U" in self._flags))
+
+    def _atom(self, depth: int) -> Program:
+        if self.take(r"\("):
+            return self._group(depth)
+        if self.take(r"\["):
+            return self._bracket()
+        if self.take(r"\."):
+            excluded = "" if "s" in self._flags else "\n"
+            return [lambda character: character != excluded]
+        if found := self.take(r"[$^]|\\[AzbB]"):
+            anchor = found[0][-1]
+            return [anchor if "m" in self._flags else {"^": "A", "$": "z"}.get(anchor, anchor)]
+        if test := self._escaped_class():
+            return [test]
+        literal = self._character()
+        return [self._range(literal, literal)]
+
+    def _group(self, depth: int) -> Program:
+        outer = self._flags
+        if found := self.take(r"\?([imsU]*)(?:-([imsU]+))?:"):
+            self._set_flags(found)
+        elif not self.take(r"\?P?<\w+>") and (found := self.take(r"\?.?")):
+            raise self.fault("invalid or unsupported Perl syntax", "(" + found[0])
+        program = self.alternatives(depth + 1)
+        if not self.take(r"\)"):
+            raise self.fault("missing closing )")
+        self._flags = outer
+        return program
+
+    def _bracket(self) -> Program:
+        start, negated = self._at - 1, bool(self.take(r"\^"))
+        tests: list[CharacterTest] = []
+        while not (tests and self.take(r"\]")):
+            if self.take(r"\Z"):
+                raise self.fault("missing closing ]", self._pattern[start:])
+            tests.append(self._posix_class() or self._escaped_class() or self._bracket_range())
+        # A search pays for each instruction that it visits. Jumps to the next make it pay for each test.
+        padding: Program = [(1,)] * (len(tests) // 4)
+        return [*padding, lambda character: any(test(character) for test in tests) != negated]
+
+    def _bracket_range(self) -> CharacterTest:
+        low = self._character()
+        high = self._character() if self.take(r"-(?=[^\]])") else low
+        if high < low:
+            raise self.fault(_BAD_RANGE, f"{low}-{high}")
+        return self._range(low, high)
+
+    def _posix_class(self) -> CharacterTest | None:
+        if not (found := self.take(r"\[:(\^?)(\w*):\]")):
+            return None
+        if found[2] not in _POSIX_CLASSES:
+            raise self.fault(_BAD_RANGE, found[0])
+        return self._test(_compiled(f"[{_POSIX_CLASSES[found[2]]}]").match, negated=bool(found[1]))
+
+    def _escaped_class(self) -> CharacterTest | None:
+        if found := self.take(r"\\([dswDSW])"):
+            return self._test(
+                _compiled(f"[{_PERL_CLASSES[found[1].lower()]}]").match, negated=found[1].isupper()
+            )
+        if not (found := self.take(r"\\([pP])(?:\{(\^?)(\w*)\}|(.))")):
+            return None
+        category = found[3] or found[4] or ""
+        if not re.fullmatch(_CATEGORY, category):
+            raise self.fault(_BAD_RANGE, found[0])
+        # This edition of Unicode is the same in every release of Python.
+        return self._test(
+            lambda character: unicodedata.ucd_3_2_0.category(character).startswith(category),
+            negated=(found[1] == "P") != bool(found[2]),
+        )
+
+    def _character(self) -> str:
+        start = self._at
+        if found := self.take(r"[^\\]|\\[\x00-/:-@\[-`{-\x7f]"):
+            return found[0][-1]
+        if found := self.take(r"\\([afnrtv])"):
+            return CONTROL_ESCAPES[found[1]]
+        if found := self.take(r"\\(0[0-7]{0,2}|[1-7][0-7]{1,2})"):
+            return chr(int(found[1], 8))
+        found = self.take(r"\\x(?:([0-9a-fA-F]{2})|\{([0-9a-fA-F]{1,8})\})")
+        if found and (point := int(found[1] or found[2], 16)) <= sys.maxunicode:
+            return chr(point)
+        raise self.fault("invalid escape sequence", self._pattern[start : start + 2])
+
+    def _range(self, low: str, high: str) -> CharacterTest:
+        return self._test(lambda character: low <= character <= high, negated=False)
+
+    def _test(self, has: Callable[[str], object], *, negated: bool) -> CharacterTest:
+        if "i" in self._flags:
+            return lambda c: any(has(case) for case in (c, c.lower(), c.upper()) if len(case) == 1) != negated
+        return lambda character: bool(has(character)) != negated
+
+
+@cache
+def _compiled(syntax: str) -> re.Pattern[str]:
+    return re.compile(syntax, re.DOTALL | re.ASCII)
+
+
+def _counts(repeat: re.Match[str]) -> tuple[int, int | None]:
+    sign, least, comma, most, _ = repeat.groups()
+    if sign:
+        return int(sign == "+"), 1 if sign == "?" else None
+    return int(least), None if comma and not most else int(most or least)
+
+
+def _repeat(body: Program, least: int, most: int | None, *, greedy: bool) -> Program:
+    def fork(more: int, done: int) -> Instruction:
+        return (more, done) if greedy else (done, more)
+
+    if most is None:
+        loop = [*body, fork(-len(body), 1)]
+        return body * (least - 1) + loop if least else [fork(1, len(loop) + 1), *loop]
+    program = body * least
+    for left in range(most - least, 0, -1):
+        program += [fork(1, left * (len(body) + 1)), *body]
+    return program

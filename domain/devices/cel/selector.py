@@ -1,17 +1,35 @@
-"""A compiled device selector. The compiler is imported on first use: most clusters have no selectors."""
+"""A compiled device selector: whether it selects a device, why it does not, and what it reads.
 
+The compiler is imported on first use: most clusters have no selectors.
+"""
+
+import json
+from collections.abc import Iterator, Mapping
 from functools import cached_property, lru_cache, partial
-from typing import NamedTuple
+from typing import NamedTuple, TypeAlias
+
+from msgspec import Struct
+from msgspec.structs import replace
 
 from ganger.domain.devices.cel.cost import MAX_COST, estimated_cost
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CHARACTERS_PER_STEP, MAX_STEPS, CelRun, CostExceeded
-from ganger.domain.devices.cel.inputs import attributes_named, named_entries
-from ganger.domain.devices.cel.mismatch import SelectorMismatch, conjuncts, reads
-from ganger.domain.devices.cel.syntax import Expr
-from ganger.domain.devices.cel.values import type_name
+from ganger.domain.devices.cel.semver import Semver
+from ganger.domain.devices.cel.syntax import Expr, ExprKind
+from ganger.domain.devices.cel.values import (
+    CHARACTERS_PER_STEP,
+    MAX_STEPS,
+    CelQuantity,
+    CelRun,
+    CostExceeded,
+    Value,
+    type_name,
+)
 from ganger.domain.devices.cel.view import DeviceView
 from ganger.domain.interruption import may_interrupt
+
+_NOUNS = {"attributes": "attribute", "capacity": "capacity"}
+_MAX_BOUND_PARTS = 16
+"""Each part repeats the `cel.bind` around it. A longer chain inside one stays whole, to limit the cost."""
 
 MAX_BYTES = 10 * 1024
 """Source: resource.k8s.io/v1, CELSelectorExpressionMaxLength."""
@@ -26,6 +44,62 @@ _MISSING_KEY_HINT = (
     ". consider using CEL optional chaining (.? followed by orValue()) "
     "or guarding the check with has() for optional fields"
 )
+
+
+class DeviceRead(Struct, frozen=True):
+    """`section` is a field of `device`; only attributes and capacity have a domain and a name.
+
+    `value` is printed, a string with quotes. It is None if the device does not have it.
+    """
+
+    section: str
+    domain: str
+    name: str
+    value: str | None
+
+    def __str__(self) -> str:
+        what = f"{_NOUNS[self.section]} {self.domain}/{self.name}" if self.section in _NOUNS else self.section
+        return f"{what} is {self.value or 'missing'}"
+
+
+class SelectorMismatch(Struct, frozen=True):
+    """`part` is a piece of the selector's text. It is false if `error` is None."""
+
+    part: str
+    error: str | None
+    reads: tuple[DeviceRead, ...]
+
+
+def _conjuncts(node: Expr) -> list[Expr]:
+    """The parts that must all be true. A part inside `cel.bind` keeps the binding, but has its own span."""
+    if node.name == "_&&_":
+        return [part for operand in node.operands for part in _conjuncts(operand)]
+    if node.is_bind and len(parts := _conjuncts(node.operands[1])) <= _MAX_BOUND_PARTS:
+        return [replace(node, operands=(node.operands[0], part), span=part.span) for part in parts]
+    return [node]
+
+
+def reads(node: Expr, device: Mapping[str, Value]) -> tuple[DeviceRead, ...]:
+    """What `node` names of the device, in the order of the text. Keys that it computes are left out."""
+    found = []
+    for path in _named_paths(node, device["driver"]):
+        match path:
+            case [("driver" | "allowMultipleAllocations") as section]:
+                found.append(DeviceRead(section, "", "", _printed(device[section])))
+            case [section, domain, name, *_] if section in _NOUNS:
+                value = device[section][domain].get(name)
+                found.append(DeviceRead(section, domain, name, None if value is None else _printed(value)))
+            case _:
+                continue
+    return tuple(found)
+
+
+def _printed(value: Value) -> str:
+    if isinstance(value, list):
+        return f"[{', '.join(map(_printed, value))}]"
+    if isinstance(value, Semver | CelQuantity):
+        return value.text
+    return json.dumps(value, ensure_ascii=False)
 
 
 class _Outcome(NamedTuple):
@@ -88,7 +162,7 @@ class DeviceSelector:
     @cached_property
     def attributes(self) -> frozenset[str] | None:
         """The attributes that it may read; None for any."""
-        return attributes_named(self._tree)
+        return _attributes_named(self._tree)
 
     def _outcome(self, view: DeviceView) -> _Outcome:
         named = self._named(view)
@@ -118,7 +192,7 @@ class DeviceSelector:
 
     @cached_property
     def _parts(self) -> list["DeviceSelector"]:
-        return [DeviceSelector(self._text, part) for part in conjuncts(self._tree)]
+        return [DeviceSelector(self._text, part) for part in _conjuncts(self._tree)]
 
 
 @lru_cache(maxsize=1024)
@@ -132,3 +206,80 @@ def compile_selector(text: str) -> DeviceSelector:
     tree = parse(text)
     check(text, tree)
     return DeviceSelector(text, tree)
+
+
+# What an expression can read of a device, found from its tree alone.
+
+
+_Path: TypeAlias = tuple[str, ...]
+"""The keys that lead from `device` to a value."""
+_Aliases: TypeAlias = Mapping[str, _Path | None]
+EntryNames: TypeAlias = tuple[list[str], list[str]]
+"""Names of attributes and of capacities, as in a manifest."""
+
+
+def _named_paths(tree: Expr, driver: str) -> list[_Path]:
+    """In the order of the text. A path ends before a key that is computed, other than `device.driver`."""
+    return list(dict.fromkeys(_paths(tree, {"device": ()}, driver)))
+
+
+def named_entries(tree: Expr, driver: str) -> EntryNames | None:
+    """All entries that the result can depend on. None if the expression uses a map as a whole."""
+    names: dict[str, list[str]] = {"attributes": [], "capacity": []}
+    for path in _named_paths(tree, driver):
+        match path:
+            case ["driver" | "allowMultipleAllocations"]:
+                continue
+            case [section, domain, name, *_] if section in names:
+                names[section].append(f"{domain}/{name}")
+                if domain == driver:
+                    names[section].append(name)
+            case _:
+                return None
+    return names["attributes"], names["capacity"]
+
+
+def _attributes_named(node: Expr) -> frozenset[str] | None:
+    """The attributes whose values `node` may read, each `domain/name`; None if it may read any."""
+    names = set()
+    for path in _named_paths(node, driver=""):
+        match path:
+            case ["attributes", domain, name, *_] if domain and name:
+                names.add(f"{domain}/{name}")
+            case [] | ["attributes", *_]:
+                return None
+            case _:
+                continue
+    return frozenset(names)
+
+
+def _paths(node: Expr, aliases: _Aliases, driver: str) -> Iterator[_Path]:
+    if (path := _path(node, aliases, driver)) is not None:
+        yield path
+    elif node.operands:
+        first, *others = node.operands
+        alias = _path(first, aliases, driver) if node.is_bind else None
+        if alias is None:
+            yield from _paths(first, aliases, driver)
+        inner = {**aliases, **dict.fromkeys(node.variables, alias)}
+        for operand in others:
+            yield from _paths(operand, inner, driver)
+
+
+def _path(node: Expr, aliases: _Aliases, driver: str) -> _Path | None:
+    if node.kind is ExprKind.NAME:
+        return aliases.get(node.name)
+    if node.kind in (ExprKind.FIELD, ExprKind.HAS):
+        target, name = node.operands[0], node.name
+    elif node.name in ("_[_]", "_[?_]", "_?._", "@in"):
+        target, key = node.operands[::-1] if node.name == "@in" else node.operands
+        if _path(key, aliases, driver) == ("driver",):
+            name = driver
+        elif isinstance(key.value, str):
+            name = key.value
+        else:
+            return None
+    else:
+        return None
+    path = _path(target, aliases, driver)
+    return None if path is None else (*path, name)

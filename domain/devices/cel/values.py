@@ -1,10 +1,10 @@
-"""The values of CEL and their equality.
+"""The values of CEL, their equality, and the variables and the cost of one run of an expression.
 
 Null, bool, int, double, string, bytes, list and map are Python's own. A bool is an int in Python but not in
 CEL, so this package compares classes exactly. No value is changed after it is made.
 """
 
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface
@@ -14,6 +14,7 @@ from msgspec import Struct
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import Semver
+from ganger.domain.errors import GangerError
 from ganger.domain.kube.quantities import parse_quantity
 
 Value: TypeAlias = Any
@@ -21,6 +22,10 @@ Value: TypeAlias = Any
 
 NANO = 10**9
 INT_RANGE = range(-(2**63), 2**63)
+
+MAX_STEPS = 50_000
+CHARACTERS_PER_STEP = 8
+_MAX_VALUE_DEPTH = 32
 
 
 class UInt(int):
@@ -163,3 +168,52 @@ def entries(mapping: dict[Any, Value]) -> list[tuple[Value, Value]]:
     """Keys and values, sorted by key: an answer must not depend on the order in a manifest."""
     pairs = [(key[0] if type(key) is tuple else key, value) for key, value in mapping.items()]
     return sorted(pairs, key=lambda pair: (type_name(pair[0]), pair[0]))
+
+
+# One run of an expression: its variables and its cost.
+#
+# Without loops, an expression runs each of its nodes at most once. So only three things cost steps: a turn of
+# a loop, the size of the values that a function takes or a literal holds, and the work of a function that is
+# more than linear. No cache changes the count, so a replay has the same result.
+
+
+class CostExceeded(GangerError):
+    """Ends the run. Unlike other errors, `||` and `&&` do not ignore it."""
+
+
+class CelRun:
+    """`variables` has `device` at 0, and a macro's variable at its depth among the variables in scope."""
+
+    __slots__ = ("steps_left", "variables")
+
+    def __init__(self, device: Value) -> None:
+        self.variables = {0: device}
+        self.steps_left = MAX_STEPS
+
+    def spend(self, steps: int) -> None:
+        self.steps_left -= steps
+        if self.steps_left < 0:
+            raise CostExceeded
+
+    def pay_for(self, value: Value, depth: int = 0) -> Value:
+        """Spend the size of `value`, with all that it holds, and return it."""
+        kind = type(value)
+        self.steps_left -= 1 + len(value) // CHARACTERS_PER_STEP if kind is str or kind is bytes else 1
+        if self.steps_left < 0 or depth > _MAX_VALUE_DEPTH:
+            raise CostExceeded
+        if kind in _PARTS:
+            for part in _PARTS[kind](value):
+                self.pay_for(part, depth + 1)
+        return value
+
+
+Closure: TypeAlias = Callable[[CelRun], Value]
+
+_PARTS: dict[type, Callable[[Value], list[Value]]] = {
+    list: lambda items: items,
+    dict: lambda mapping: [*mapping, *mapping.values()],
+    ByDomain: lambda mapping: [*mapping, *mapping.values()],
+    CelOptional: lambda optional: [optional.value],
+    CelUrl: lambda url: [url.host, url.path, url.query],
+    Semver: lambda version: version.prerelease,
+}

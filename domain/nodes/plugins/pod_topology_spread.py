@@ -12,9 +12,8 @@ import numpy as np
 from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
-from ganger.domain.nodes.plugins.normalise import mapped
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, TopologyFilter
-from ganger.domain.nodes.plugins.score_plugin import TopologyScore
+from ganger.domain.nodes.plugins.score_plugin import TopologyScore, mapped
 from ganger.domain.nodes.topology_counts import HOSTNAME, SpreadCounts, TopologyCounts
 from ganger.domain.nodes.verdict import Verdict
 

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import ClassVar
 
 import numpy as np
+from numpy.typing import NDArray
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
@@ -88,3 +89,16 @@ class TopologyScore(Score):
 
         It follows `counts` as Pods are placed. None stands for no difference between nodes.
         """
+
+
+Numbers = NDArray[np.int64]
+
+
+def mapped(raw: Numbers, score: Callable[[Numbers, int, int], Numbers]) -> Numbers:
+    """`score(raw, least, most)`, worked out once for each number between where those are fewer."""
+    if len(raw) == 0:
+        return raw
+    least, most = int(raw.min()), int(raw.max())
+    if most - least < len(raw):
+        return score(np.arange(least, most + 1), least, most).take(raw - least)
+    return score(raw, least, most)

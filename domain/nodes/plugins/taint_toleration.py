@@ -8,7 +8,6 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import (
     CORDON_KEY,
@@ -18,7 +17,7 @@ from ganger.domain.kube.taints import (
     tolerated,
     written,
 )
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import compressed, named
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points
 from ganger.domain.nodes.node_selection import repelled, untolerated
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter, NodeTrait

@@ -40,8 +40,14 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.contenders import Contenders, begin_of_hold, may_hold, turn_to_hold
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
-from ganger.domain.scheduling.gpu.hold_bounds import HoldBounds, has_hold_bounds
-from ganger.domain.scheduling.gpu.hold_choice import Candidate, HoldChoice, endings_before, shares_of
+from ganger.domain.scheduling.gpu.hold_choice import (
+    Candidate,
+    HoldBounds,
+    HoldChoice,
+    endings_before,
+    has_hold_bounds,
+    shares_of,
+)
 from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation
 from ganger.domain.scheduling.policy import Attempt

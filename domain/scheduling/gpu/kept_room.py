@@ -23,8 +23,8 @@ from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
+from ganger.domain.state.gpu.part import namespace_of
 from ganger.domain.state.gpu.services import replicas_of
-from ganger.domain.state.gpu.setbacks import namespace_of
 from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.queue import Entity

@@ -7,10 +7,10 @@ from typing import Final
 
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.log.preemption_answers import PreemptionAnswer
+from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.scheduling.policy import PreemptionResult
+from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.gpu.pauses import doubled, preemption_pause
-from ganger.domain.state.gpu.setbacks import Pause
 from ganger.domain.state.gpu.stuck import is_told_to_stop
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity

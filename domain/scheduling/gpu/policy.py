@@ -3,14 +3,12 @@
 from collections.abc import Sequence
 
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.branches import branch_of
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, refusals_of, tried_last
 from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
 from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
 from ganger.domain.scheduling.gpu.kept_room import nodes_to_return_to
-from ganger.domain.scheduling.gpu.nominated_domains import in_nominated_domains
 from ganger.domain.scheduling.gpu.order import GpuOrder
 from ganger.domain.scheduling.gpu.paying_evictions import unless_paused
 from ganger.domain.scheduling.gpu.preparing import prepared
@@ -19,7 +17,8 @@ from ganger.domain.scheduling.gpu.reservation import Reservation
 from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, room_for
 from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
-from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.group_to_try import GroupToTry, branch_of
+from ganger.domain.scheduling.placements import Running
 from ganger.domain.scheduling.policy import (
     Attempt,
     Candidates,
@@ -72,7 +71,7 @@ class GpuRules(Policy):
         return self.state.remembered(GpuRules, self.state.position, list)
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-        return in_nominated_domains(self.state, branch_of(self.state, tree, members, prepared))
+        return _in_nominated_domains(self.state, branch_of(self.state, tree, members, prepared))
 
     def reservations(self, now: int) -> Sequence[Reservation]:
         return reservations(self.state, now)
@@ -108,3 +107,28 @@ class GpuRules(Policy):
 
     def is_released(self, victim: Pod, now: int) -> bool:
         return is_released(self.state, victim, now)
+
+
+# While its victims end, each PodGroup of a tree stays in the topology domain of its nominated nodes.
+#
+# A tree that needs only some of its groups starts as soon as these fit. Its first group would take whichever
+# domain is cleared first. The group that this domain was cleared for would then have to evict again.
+
+
+def _in_nominated_domains(state: State, root: GroupToTry) -> GroupToTry:
+    if all(each.group.min_count >= len(each.children) for each in root.each() if each.children):
+        return root
+    nominated = {pod.nominated for pod, _ in root.all_members() if pod.nominated is not None}
+    if nominated and any(pod.deletion is not None and pod.node in nominated for pod in state.pods.values()):
+        return _pinned(state, root)
+    return root
+
+
+def _pinned(state: State, group: GroupToTry) -> GroupToTry:
+    """A nominated member counts as running, which decides the domain."""
+    if group.children or group.running:
+        return group._replace(children=tuple(_pinned(state, child) for child in group.children))
+    for pod, _ in group.members:
+        if pod.nominated is not None and pod.nominated in state.node_records:
+            return group._replace(running=(Running(pod.name, state.nodes.facts(pod.nominated).labels),))
+    return group

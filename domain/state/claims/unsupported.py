@@ -10,7 +10,7 @@ from ganger.domain.devices.allocations import AllocatedDevice, allocation_of
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
-from ganger.domain.nodes.plugins.claims.pod_claims import used_claims
+from ganger.domain.nodes.plugins.claims.dynamic_resources import used_claims
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_for_devices, unread_for_volumes

@@ -9,8 +9,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
+from ganger.domain.state.gpu.part import DeviceErrors, namespace_of
 from ganger.domain.state.gpu.pauses import doubled
-from ganger.domain.state.gpu.setbacks import DeviceErrors, namespace_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind
 from ganger.domain.state.state import State

@@ -7,7 +7,7 @@ from msgspec import UNSET
 
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import closures, holds, pauses, refusals, stuck
-from ganger.domain.state.gpu.setbacks import Setbacks
+from ganger.domain.state.gpu.part import Setbacks
 from ganger.domain.state.gpu.vacancies import KEY_OF_POD, note_all_vacancies, reduce_noting_vacancies
 from ganger.domain.state.state import State
 

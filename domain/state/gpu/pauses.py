@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu.setbacks import Pause
+from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State

@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import was_refused, write_failed_binding
 from ganger.domain.state.gpu import closures
-from ganger.domain.state.gpu.setbacks import LONGEST_BACKOFF_US, Refusal, namespace_of
+from ganger.domain.state.gpu.part import LONGEST_BACKOFF_US, Refusal, namespace_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State

@@ -8,8 +8,7 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.gpu.part import HeldNodes
-from ganger.domain.state.gpu.setbacks import Setbacks
+from ganger.domain.state.gpu.part import HeldNodes, Setbacks
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,

@@ -10,8 +10,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION
-from ganger.domain.devices.resource_claims import EXTENDED_RESOURCE_ANNOTATION
+from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.gpus import fractions
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
 from ganger.domain.kube.versions.alpha_groups import WorkloadRef

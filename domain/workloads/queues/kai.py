@@ -10,10 +10,9 @@ import msgspec
 
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.gpus.fractions import GpuFraction, fraction_in
-from ganger.domain.kube.durations import nanoseconds_in
 from ganger.domain.kube.quantities import milli
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
-from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.kube.times import nanoseconds_in, parse_rfc3339
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod

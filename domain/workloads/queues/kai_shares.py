@@ -4,8 +4,7 @@ from collections import Counter
 from typing import Final
 
 from ganger.domain.quota.gang_queues import GangQueues, summed
-from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.kai_shares import Shares, fair_shares
+from ganger.domain.quota.kai import GPU, Shares, fair_shares
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.per_state import once_per_state

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
+from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.read_objects import MOST_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG

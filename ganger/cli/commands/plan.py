@@ -17,8 +17,8 @@ from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.plan_options import Factor, NodeText
 from ganger.cli.policies import config_in_file, config_of_policy
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
-from ganger.domain.kube.durations import WITH_DAYS, nanoseconds_in
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
+from ganger.domain.kube.times import WITH_DAYS, nanoseconds_in
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured

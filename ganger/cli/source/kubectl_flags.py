@@ -21,7 +21,7 @@ class RequestTimeout(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """`value` in seconds."""
-        from ganger.domain.kube.durations import nanoseconds_in
+        from ganger.domain.kube.times import nanoseconds_in
 
         nanos = nanoseconds_in(f"{value}s" if value.isdecimal() else value)
         if nanos is None or nanos < 0:

@@ -12,8 +12,7 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.plan_changes import change_lines, nodes_of, queues_of
 from ganger.cli.text.tables import add_listing, filled
 from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.durations import go_duration
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, go_duration
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.plan.goal import Goal
 from ganger.plan.job_sets import GoalRun

@@ -12,7 +12,7 @@ from ganger.cli.console import STYLES
 from ganger.cli.text.lines import LABEL, Command, TextLines, shortened, wrapped
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
-from ganger.domain.kube.long_messages import cut_message
+from ganger.domain.kube.wording import cut_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
     caveat_of,

@@ -5,8 +5,15 @@ from datetime import UTC, datetime
 from typing import NamedTuple
 
 from ganger.domain.errors import Expired
-from ganger.domain.kube.durations import WITH_DAYS, nanoseconds_in
-from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339, rfc3339_micro, without_zeros
+from ganger.domain.kube.times import (
+    SECOND,
+    WITH_DAYS,
+    nanoseconds_in,
+    parse_rfc3339,
+    rfc3339,
+    rfc3339_micro,
+    without_zeros,
+)
 from ganger.history.times.written_times import AGE, UNIT_S, local_time
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster

@@ -7,7 +7,7 @@ import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 from typing import Final
 
-from ganger.domain.kube.durations import WITH_DAYS, part_pattern
+from ganger.domain.kube.times import WITH_DAYS, part_pattern
 
 _MONTHS: Final = (
     "january february march april may june july august september october november december".split()

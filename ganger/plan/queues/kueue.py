@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from ganger.domain.quota.backlog import QueueBacklog
 from ganger.domain.quota.bids import QuotaBid, bid_of
-from ganger.domain.quota.contest import QuotaContest
+from ganger.domain.quota.cycles import MOST_EVICTIONS, QuotaContest
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import (
     KueueWorkload,
@@ -30,7 +30,6 @@ from ganger.domain.quota.objects import (
     QuotaReservation,
     ResourceFlavor,
 )
-from ganger.domain.quota.settle import MOST_EVICTIONS
 from ganger.domain.quota.stops import eviction_due
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import Delays, Job, Load

@@ -30,10 +30,10 @@ from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_sta
 from ganger.domain.state.state import State
 from ganger.replay.decide_again import AdviceAgain, DecisionsAgain, read_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
+from ganger.store.beginning_rows import read_origin
 from ganger.store.beginnings import Beginning, StateLine
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
 from ganger.store.files.archive import event_row, header_line, start_rows
-from ganger.store.fork_origins import read_origin
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.verify import check_beginning
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER

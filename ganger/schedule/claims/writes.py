@@ -21,13 +21,13 @@ from ganger.domain.kube.kinds import (
     RESOURCE_CLAIM,
     Kind,
 )
-from ganger.domain.volumes.choice import with_claim_ref
 from ganger.domain.volumes.facts import (
     BOUND_BY_CONTROLLER,
     SELECTED_NODE,
     Json,
     VolumeClaimFacts,
     volume_facts,
+    with_claim_ref,
 )
 from ganger.schedule.requests import MERGE_PATCH, ServerAnswer, WriteRequest
 

@@ -10,11 +10,11 @@ from ganger.domain.state.state import State
 from ganger.history.history import attempt_of
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.log_window import beginning_at
+from ganger.store.beginning_rows import Origin
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import Head
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
-from ganger.store.fork_origins import Origin
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.whatif.forking.record_again import RecordAgain
 from ganger.whatif.forking.requests_again import RequestsAgain

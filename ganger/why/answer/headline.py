@@ -9,7 +9,7 @@ from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
-from ganger.domain.kube.long_messages import LONGEST_TEXT, cut_message
+from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
 from ganger.domain.workloads.read_kinds.events import is_eviction
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 

@@ -11,8 +11,7 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
 
-from ganger.domain.kube.durations import nanoseconds_in
-from ganger.domain.kube.times import SECOND
+from ganger.domain.kube.times import SECOND, nanoseconds_in
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 
 _PATIENCE_US: Final = 60 * SECOND

@@ -8,8 +8,7 @@ from typing import Any, Final
 from ganger.domain.findings.commands import kubectl, kubectl_on, kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.taint_meanings import follows_condition
-from ganger.domain.kube.taints import taint_of
+from ganger.domain.kube.taints import follows_condition, taint_of
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.why.case.case import Case

@@ -13,9 +13,9 @@ from msgspec.structs import astuple, replace
 from ganger.advising.scheduler_verdicts import HasManifests, is_labelled
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
-from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome

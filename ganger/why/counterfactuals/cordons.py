@@ -8,8 +8,17 @@ from ganger.domain.errors import PluginError
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.taint_meanings import follows_condition, may_be_tolerated, reports_fault
-from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, Toleration, taint_of, tolerated, written
+from ganger.domain.kube.taints import (
+    PREFER_NO_SCHEDULE,
+    Taint,
+    Toleration,
+    follows_condition,
+    may_be_tolerated,
+    reports_fault,
+    taint_of,
+    tolerated,
+    written,
+)
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable

@@ -10,8 +10,16 @@ from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
 from ganger.domain.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
-from ganger.domain.kube.taint_meanings import may_be_tolerated, reports_fault
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, taint_of, tolerated, written
+from ganger.domain.kube.taints import (
+    NO_EXECUTE,
+    NO_SCHEDULE,
+    Taint,
+    may_be_tolerated,
+    reports_fault,
+    taint_of,
+    tolerated,
+    written,
+)
 from ganger.domain.kube.wording import named, pods_named, so_many
 from ganger.why.counterfactuals.cordons import add_toleration
 from ganger.why.counterfactuals.search_context import SearchContext, unchanged

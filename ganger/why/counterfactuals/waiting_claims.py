@@ -8,7 +8,7 @@ from functools import cached_property
 from typing import Any
 
 from ganger.domain.devices.allocations import DeviceId
-from ganger.domain.devices.device_usage import DeviceUsage
+from ganger.domain.devices.device_objects import DeviceUsage
 from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, PodRefused
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from ganger.domain.admission.api_types.storage import PersistentVolumeSource
-from ganger.domain.admission.claims.volume_sources import sources_in
+from ganger.domain.admission.claims.volumes import sources_in
 from ganger.domain.kube import kinds
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State

@@ -11,10 +11,9 @@ from ganger.domain.describing.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.branches import members_of
-from ganger.domain.scheduling.cycle import as_made_by, decide
+from ganger.domain.scheduling.cycle import as_made_by, decide, shape_findings
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
-from ganger.domain.scheduling.findings import shape_findings
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.group_tree import GroupOutcome, run_tree, try_tree
 from ganger.domain.scheduling.nominated_nodes import nominated_row
 from ganger.domain.scheduling.pod_rules import shaped

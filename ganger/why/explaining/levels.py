@@ -22,11 +22,11 @@ from ganger.domain.describing.figures import (
     VerdictKind,
 )
 from ganger.domain.describing.turns import TriedPod
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.log.preemption_answers import PreemptionAnswer
+from ganger.domain.kube.wording import compressed
+from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.log.scheduler_version import has_earlier_rules
 from ganger.domain.nodes.filter import Evaluation, evaluate
 from ganger.domain.nodes.node_columns import Mask

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.wording import number_of, pods_named
-from ganger.domain.scheduling.branches import pending_in
+from ganger.domain.scheduling.group_to_try import pending_in
 from ganger.domain.scheduling.homogeneity import LEVELS, Rule, bound_in_order, disagreement
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod

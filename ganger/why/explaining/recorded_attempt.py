@@ -9,8 +9,8 @@ from ganger.domain.describing.figures import Attempt, Figures, Preemption, Reaso
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.times import rfc3339_micro
+from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
-from ganger.domain.log.preemption_answers import PreemptionAnswer
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RefusedShape

@@ -169,7 +169,7 @@ def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> I
     """Yield the Pods that Kueue would let in after `remedy`, also if this job is not Kueue's."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
-    from ganger.domain.quota.settle import settle
+    from ganger.domain.quota.cycles import settle
     from ganger.domain.workloads.queues.kueue.reading import kueue_reading
     from ganger.why.case.kueue.placing import shape_in_flavors
     from ganger.why.case.kueue.queued_workload import QueuesNow

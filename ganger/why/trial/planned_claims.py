@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Raw
 
 from ganger.domain.admission.claims.volume_claims import default_class
-from ganger.domain.devices.claim_entries import claim_entries
+from ganger.domain.devices.resource_claims import claim_entries
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
     POD,

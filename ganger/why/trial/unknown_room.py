@@ -8,7 +8,7 @@ from ganger.advising.unread_kinds import about_unread, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import amounts_of
-from ganger.domain.kube.taint_meanings import may_be_tolerated
+from ganger.domain.kube.taints import may_be_tolerated
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.snapshots.codec import copy_state

@@ -8,7 +8,7 @@ from itertools import count
 from typing import Any
 
 from ganger.domain.admission.api_types.meta import generated_name
-from ganger.domain.devices.claim_entries import ENTRY_ANNOTATION, ClaimEntry
+from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, ClaimEntry
 from ganger.domain.kube.kinds import POD, POD_GROUP, RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE, Kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod

@@ -11,11 +11,11 @@ from collections.abc import Iterable
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
-from ganger.domain.volumes.choice import with_claim_ref
 from ganger.domain.volumes.facts import (
     Json,
     StorageClassFacts,
     VolumeClaimFacts,
+    with_claim_ref,
 )
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.topology import ZONE

@@ -10,14 +10,15 @@ from ganger.domain.admission.claims.volume_claims import default_class
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
-from ganger.domain.volumes.choice import annotated, with_claim_ref
 from ganger.domain.volumes.facts import (
     BIND_COMPLETED,
     BOUND_BY_CONTROLLER,
     Json,
     VolumeClaimFacts,
     VolumeFacts,
+    annotated,
     volume_facts,
+    with_claim_ref,
 )
 from ganger.domain.volumes.matching import VolumeFlaw, available_volumes, flaw_of, volume_set_aside
 from ganger.domain.volumes.objects import VolumeObjects

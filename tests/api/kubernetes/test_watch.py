@@ -16,7 +16,7 @@ from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch
 from ganger.api.log_stream import Tail
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.log.upcasters import draft
-from ganger.domain.state.incomplete_tree import as_of
+from ganger.domain.state.conditions import as_of
 from ganger.domain.state.state import State
 from ganger.history.changes import Changes, ObjectVersions
 from ganger.store.engine import Store

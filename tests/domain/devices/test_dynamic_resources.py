@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from ganger.domain.devices.claim_entries import ClaimEntry
+from ganger.domain.devices.resource_claims import ClaimEntry
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, NodeAnswer, PodRefused

@@ -2,8 +2,8 @@
 
 import pytest
 
+from ganger.domain.devices.allocator import attributes_read, node_key
 from ganger.domain.devices.cel.selector import compile_selector
-from ganger.domain.devices.equal_nodes import attributes_read, node_key
 from support.objects.devices import (
     DRIVER,
     N1,

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.devices.allocations import AllocatedDevice
 from ganger.domain.gpus.cards import CARD, as_number, cards_of, rounded_up
-from ganger.domain.gpus.devices import gpu_device, gpus_of
+from ganger.domain.gpus.counts import gpu_device, gpus_of
 from ganger.domain.kube.gpu_names import is_gpu
 from support.objects import devices
 

@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.domain.kube.node_readiness import is_ready
+from ganger.domain.kube.node_facts import is_ready
 from ganger.domain.kube.taints import Taint
 
 NOT_READY = Taint("node.kubernetes.io/not-ready", "", "NoSchedule")

@@ -2,8 +2,7 @@
 
 import pytest
 
-from ganger.domain.kube.taint_meanings import may_be_tolerated, reports_fault
-from ganger.domain.kube.taints import NO_SCHEDULE, Taint
+from ganger.domain.kube.taints import NO_SCHEDULE, Taint, may_be_tolerated, reports_fault
 
 FAULTS = """
 nvidia.com/gpu-xid-error=true nvlink.health/link-down gpu.health/memory gpu.nvidia.com/xid=79

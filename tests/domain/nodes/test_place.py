@@ -15,8 +15,7 @@ from ganger.domain.kube.profile import Profile
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
-from ganger.domain.nodes.ranking import Ranking
+from ganger.domain.nodes.place import Ranking, place
 from ganger.domain.scheduling.placement_score import UseOfDomains
 from ganger.domain.scheduling.survey_domains import PodCapacity
 from ganger.domain.state.stored_manifests import node_facts

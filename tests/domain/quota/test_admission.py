@@ -6,8 +6,8 @@ from ganger.domain.kube.node_selectors import Term, equality
 from ganger.domain.kube.taints import Taint
 from ganger.domain.quota.admission import admit
 from ganger.domain.quota.answers import BindingLimit, Protected, QueueStop, QuotaEviction
+from ganger.domain.quota.cycles import settle
 from ganger.domain.quota.objects import Cohort, PairQuota, QuotaNode, ResourceFlavor
-from ganger.domain.quota.settle import settle
 from support.objects.quota_trees import GPU, objects, queue, running, waiting
 
 TRAIN = waiting("train", "a", 4, created_us=50)

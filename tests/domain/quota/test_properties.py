@@ -9,9 +9,9 @@ from msgspec import structs
 from ganger.domain.quota.admission import Admissions, admit
 from ganger.domain.quota.backlog import QueueBacklog
 from ganger.domain.quota.bids import bid_of
+from ganger.domain.quota.cycles import settle
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import Cohort, PairQuota
-from ganger.domain.quota.settle import settle
 from ganger.domain.quota.tree import QuotaTree
 from support.objects.quota_trees import GPU, objects, queue, waiting
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.quota.admission import admit
-from ganger.domain.quota.settle import settle
+from ganger.domain.quota.cycles import settle
 from ganger.domain.workloads.queues.kueue.reading import quota_objects
 from support.questions.asking import case_of
 

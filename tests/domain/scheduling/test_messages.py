@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.domain.kube.fit_error import fit_error
+from ganger.domain.kube.messages import fit_error
 
 UNTOLERATED = "node(s) had untolerated taint(s)"
 CORDONED = "node(s) were unschedulable"

@@ -15,9 +15,8 @@ from ganger.domain.nodes.plugins.registry import FILTERS
 from ganger.domain.scheduling import group_tree as tree
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.place_in_all_domains import can_fill_domains
 from ganger.domain.scheduling.placements import Running, UndeterminedDomain, candidates
-from ganger.domain.scheduling.survey_domains import can_survey
+from ganger.domain.scheduling.survey_domains import can_fill_domains, can_survey
 from ganger.domain.state.objects import Pod
 from support.objects.build import Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import NO_VICTIMS, inner, leaf, rack, reasons, said, within

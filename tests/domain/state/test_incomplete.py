@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.incomplete_tree import as_of
+from ganger.domain.state.conditions import as_of
 from ganger.domain.state.objects import Condition
 from support.objects.build import START, MemoryLog, composite, fact, group, node, pod
 

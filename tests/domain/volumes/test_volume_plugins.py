@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.node_selectors import Requirement, Term
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.nodes.plugins.claims.volume_reach import reaching_any
+from ganger.domain.nodes.plugins.claims.volume_binding import reaching_any
 from ganger.domain.scheduling.nominated_nodes import usage_for
 from ganger.domain.volumes.facts import claim_facts
 from ganger.domain.volumes.supply import DelayedClaim, VolumeSource, capacity_score

@@ -9,7 +9,7 @@ from uuid import UUID
 import pytest
 import yaml
 
-from ganger.domain.kube.fit_error import fit_error
+from ganger.domain.kube.messages import fit_error
 from ganger.sources.api_server import lists
 from ganger.sources.api_server.errors import CredentialsFailed
 from ganger.sources.api_server.opening import open_cluster

@@ -10,7 +10,7 @@ from msgspec import UNSET
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state import objects
-from ganger.domain.state.incomplete_tree import as_of
+from ganger.domain.state.conditions import as_of
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from reference.amounts import offered, requested

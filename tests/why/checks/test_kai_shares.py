@@ -7,7 +7,7 @@ from fractions import Fraction
 import pytest
 
 from ganger.domain.quota.gang_queues import GangQueue
-from ganger.domain.quota.kai_shares import divided
+from ganger.domain.quota.kai import divided
 from ganger.why.quota.gang_queues import kai_queues
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes

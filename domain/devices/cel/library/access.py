@@ -1,7 +1,6 @@
 """Reading from lists, maps and optionals."""
 
 from ganger.domain.devices.cel.errors import NO_OVERLOAD, SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CelRun
 from ganger.domain.devices.cel.library.conversions import to_string
 from ganger.domain.devices.cel.library.overloads import Signatures
 from ganger.domain.devices.cel.values import (
@@ -11,6 +10,7 @@ from ganger.domain.devices.cel.values import (
     ByDomain,
     CelDuration,
     CelOptional,
+    CelRun,
     Value,
     equal,
     map_key,

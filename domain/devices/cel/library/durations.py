@@ -4,7 +4,7 @@ from ganger.domain.devices.cel.library.conversions import not_convertible
 from ganger.domain.devices.cel.library.operators import quotient
 from ganger.domain.devices.cel.library.overloads import Signatures
 from ganger.domain.devices.cel.values import NANO, TYPE_NAMES, CelDuration, int64
-from ganger.domain.kube.durations import nanoseconds_in
+from ganger.domain.kube.times import nanoseconds_in
 
 
 def parse_duration(text: str) -> CelDuration:

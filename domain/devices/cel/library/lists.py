@@ -6,11 +6,10 @@ from functools import cmp_to_key, partial, reduce
 from itertools import pairwise
 
 from ganger.domain.devices.cel.errors import NO_OVERLOAD, SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CelRun
 from ganger.domain.devices.cel.library.access import is_in
 from ganger.domain.devices.cel.library.operators import ORDERED, compare
 from ganger.domain.devices.cel.library.overloads import Metered, Signatures
-from ganger.domain.devices.cel.values import CelDuration, UInt, Value, equal, int64, uint64
+from ganger.domain.devices.cel.values import CelDuration, CelRun, UInt, Value, equal, int64, uint64
 
 _ORDER = cmp_to_key(compare)
 _ADD: dict[type, Callable[[Value, Value], Value]] = {

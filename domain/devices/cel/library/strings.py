@@ -5,10 +5,9 @@ from itertools import islice
 from string import ascii_lowercase, ascii_uppercase
 
 from ganger.domain.devices.cel.errors import NO_OVERLOAD, SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CHARACTERS_PER_STEP, CelRun
 from ganger.domain.devices.cel.library.overloads import Metered, Signatures
 from ganger.domain.devices.cel.regex import find_all, matches
-from ganger.domain.devices.cel.values import Value
+from ganger.domain.devices.cel.values import CHARACTERS_PER_STEP, CelRun, Value
 
 _LOWER = str.maketrans(ascii_uppercase, ascii_lowercase)
 _UPPER = str.maketrans(ascii_lowercase, ascii_uppercase)

@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import NamedTuple, TypeAlias
 
-from ganger.domain.devices.claim_entries import ClaimEntry
 from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.devices.resource_claims import ClaimEntry
+from ganger.domain.volumes.facts import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
 Generated: TypeAlias = tuple[tuple[str, str | None], ...]

@@ -5,7 +5,7 @@ Source: kube-scheduler 1.37, DynamicResources.
 """
 
 from collections import ChainMap
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple, Self, TypeAlias
 
@@ -13,15 +13,19 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.devices.allocations import Allocation, allocation_manifest
-from ganger.domain.devices.allocator import TIMED_OUT, AllocationError, DeviceSearch
-from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.devices.device_usage import DeviceUsage
-from ganger.domain.devices.equal_nodes import attributes_read, node_key
+from ganger.domain.devices.allocator import (
+    TIMED_OUT,
+    AllocationError,
+    DeviceSearch,
+    attributes_read,
+    node_key,
+)
+from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
+from ganger.domain.devices.picks import allocation_for
 from ganger.domain.devices.pools import AttributeNames
-from ganger.domain.devices.resource_claims import ClaimedDevices, ResourceClaimFacts
-from ganger.domain.devices.results import allocation_for
+from ganger.domain.devices.resource_claims import ClaimConsumer, ClaimedDevices, ResourceClaimFacts
 from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
@@ -41,7 +45,6 @@ from ganger.domain.nodes.plugins.claims.extended_resources import (
     extended_devices,
     made_claims,
 )
-from ganger.domain.nodes.plugins.claims.pod_claims import UsedClaim, used_claims
 
 CANNOT_ALLOCATE = "cannot allocate all claims"
 NOT_AVAILABLE = "resourceclaim not available on the node"
@@ -51,6 +54,50 @@ MAX_CONSUMERS = 256
 MAX_ALTERNATIVES = 8
 MAX_STEPS_OF_CYCLE = 2_000_000
 """For the searches on all nodes together. Without it, one claim could delay all other decisions for hours."""
+
+
+class UsedClaim(NamedTuple):
+    """A claim, with the `user` for which it is to be reserved: the Pod or its PodGroup, as `kind` says."""
+
+    facts: ResourceClaimFacts
+    kind: Kind
+    user: Claimant
+
+    @property
+    def is_reserved(self) -> bool:
+        return any(consumer.uid == self.user.uid for consumer in self.facts.reserved_for)
+
+    @property
+    def consumer(self) -> ClaimConsumer:
+        name = self.user.key.partition("/")[2]
+        return ClaimConsumer(
+            api_group=self.kind.group, resource=self.kind.plural, name=name, uid=self.user.uid
+        )
+
+
+def used_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[UsedClaim]:
+    """The claims of `pod` in its order, each once. Raises PodRefused if one of them cannot be used."""
+    found: dict[str, UsedClaim] = {}
+    names = pod.claim_names()
+    for entry in pod.entries:
+        kind, user = (POD_GROUP, pod.group) if pod.group and entry in pod.group.entries else (POD, pod)
+        if entry.name not in names:
+            raise PodRefused(f'pod "{pod.key}": ResourceClaim not created yet')
+        if (name := names[entry.name]) is None:
+            continue
+        key = f"{pod.key.partition('/')[0]}/{name}"
+        claim = claims.get(key)
+        if claim is None:
+            raise PodRefused(f'could not find ResourceClaim "{key}"')
+        if claim.deleting:
+            raise PodRefused(f'resourceclaim "{name}" is being deleted')
+        if not entry.claim and (claim.owner is None or claim.owner.uid not in (pod.uid, user.uid)):
+            raise PodRefused(f"ResourceClaim {key} was not created for pod {pod.key} (pod is not owner)")
+        if claim.owner is not None and claim.owner.uid == pod.uid:  # as without DRAWorkloadResourceClaims
+            kind, user = POD, pod
+        found.setdefault(key, UsedClaim(claim, kind, user))
+    return list(found.values())
+
 
 _Specs: TypeAlias = tuple[ClaimedDevices, ...]
 

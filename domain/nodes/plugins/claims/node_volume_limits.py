@@ -8,8 +8,7 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, ClaimCycle, Nod
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers
-from ganger.domain.volumes.facts import VolumeClaimFacts
-from ganger.domain.volumes.needs import VolumeNeeds
+from ganger.domain.volumes.facts import VolumeClaimFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
 TOO_MANY = "node(s) exceed max volume count"

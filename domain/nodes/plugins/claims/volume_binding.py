@@ -7,17 +7,19 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import NamedTuple, Self
 
+import numpy as np
+
 from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import Term
 from ganger.domain.log.events import VolumeChosen
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
+from ganger.domain.nodes.node_selection import matching
 from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, NodeAnswer, PodRefused, Reservation
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
-from ganger.domain.nodes.plugins.claims.volume_reach import alike_nodes, reaching_all, reaching_any
 from ganger.domain.nodes.plugins.claims.volume_users import existing_claim
-from ganger.domain.volumes.facts import VolumeClaimFacts
+from ganger.domain.volumes.facts import ClaimUse, VolumeClaimFacts
 from ganger.domain.volumes.matching import volume_set_aside
-from ganger.domain.volumes.needs import ClaimUse
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
     DelayedClaim,
@@ -137,7 +139,7 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
             columns.mask([one.selected_node]) for one in demand.delayed if one.selected_node is not None
         ]
         keys = {key for claim in demand.delayed for key in labels_read(self._objects, claim)}
-        for nodes in alike_nodes(columns, sorted(keys), marks):
+        for nodes in _alike_nodes(columns, sorted(keys), marks):
             yield nodes, self.filter(demand, columns.facts[int(nodes.argmax())])
 
     def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
@@ -185,3 +187,35 @@ def _usable_claim(objects: VolumeObjects, pod: Claimant, use: ClaimUse) -> Volum
     if use.ephemeral and claim.owner_uid != pod.uid:
         raise PodRefused(f"PVC {key} was not created for pod {pod.key} (pod is not owner)")
     return claim
+
+
+# Which nodes reach a volume, for all nodes at once. `domain/volumes/topology.py` says it for one.
+
+
+def reaching_any(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
+    """The nodes that at least one of `affinities` allows."""
+    nodes = np.zeros(len(columns), dtype=np.bool_)
+    for terms in affinities:
+        nodes |= terms is None
+        for term in terms or ():
+            nodes |= matching(columns, Term(term.labels, ())) if term.labels else bool(term.fields)
+    return nodes
+
+
+def reaching_all(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
+    """The nodes that each of `affinities` allows."""
+    nodes = np.ones(len(columns), dtype=np.bool_)
+    for terms in affinities:
+        nodes &= reaching_any([terms], columns)
+    return nodes
+
+
+def _alike_nodes(columns: NodeColumns, keys: Iterable[str], marks: Iterable[Mask]) -> list[Mask]:
+    """The sets of two or more nodes that agree in the labels `keys` and in all `marks`."""
+    sets = np.zeros(len(columns), dtype=np.intp)
+    for codes in (
+        *(mark.astype(np.intp) for mark in marks),
+        *(columns.labels(key).codes + 1 for key in keys),
+    ):
+        _, sets = np.unique(sets * (len(columns) + 1) + codes, return_inverse=True)
+    return [sets == number for number in np.flatnonzero(np.bincount(sets) > 1)]

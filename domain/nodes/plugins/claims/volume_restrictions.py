@@ -8,7 +8,7 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, ClaimCycle, Nod
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
 from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers, existing_claim, named_claims
-from ganger.domain.volumes.needs import InlineDisk, VolumeNeeds
+from ganger.domain.volumes.facts import InlineDisk, VolumeNeeds
 
 DISK_IN_USE = "node(s) had no available disk"
 CLAIM_IN_USE = (

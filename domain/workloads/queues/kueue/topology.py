@@ -13,8 +13,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, NOT_READY_TAINTS, tolerated
-from ganger.domain.nodes.domain_room import NodeRoom
-from ganger.domain.nodes.pods_that_fit import pods_that_fit
+from ganger.domain.nodes.pods_that_fit import NodeRoom, pods_that_fit
 from ganger.domain.quota.answers import TopologyQuestion
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.state import State

@@ -14,8 +14,8 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.observing.gangs.memberships import also_called
 from ganger.domain.quota.admission import Admissions
 from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade, Settlement
+from ganger.domain.quota.cycles import settle
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaObjects
-from ganger.domain.quota.settle import settle
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod

@@ -14,9 +14,19 @@ from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, summed
-from ganger.domain.quota.kai import NOT_PREEMPTIBLE_FROM, QUOTA, kai_overruns
-from ganger.domain.quota.kai_reclaim import Victim, candidates, over_share, reclaimable, sides, use_of
-from ganger.domain.quota.kai_shares import Shares, fair_shares
+from ganger.domain.quota.kai import (
+    NOT_PREEMPTIBLE_FROM,
+    QUOTA,
+    Shares,
+    Victim,
+    candidates,
+    fair_shares,
+    kai_overruns,
+    over_share,
+    reclaimable,
+    sides,
+    use_of,
+)
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
 from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, in_spec

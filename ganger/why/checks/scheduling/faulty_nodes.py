@@ -8,15 +8,14 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.node_names import compressed
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import compressed, named, number_of
 from ganger.domain.log.events import BINDING_REFUSED
-from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.gpu.closures import DEVICE_ERROR
+from ganger.domain.state.gpu.part import DeviceErrors, Refusal
 from ganger.domain.state.gpu.refusals import denied_nodes, job_of, may_be_denied_anywhere
-from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case

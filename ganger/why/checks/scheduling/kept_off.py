@@ -7,22 +7,21 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.ages import duration
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import compressed, named, number_of, so_many
 from ganger.domain.log.scheduler_version import has_earlier_rules
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import for_others
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policies import branch_for, policy_of
-from ganger.domain.state.gpu.setbacks import DeviceErrors, Refusal
+from ganger.domain.state.gpu.part import DeviceErrors, Refusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State

@@ -7,9 +7,8 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Listed, Phrase, Ref, few_of
 from ganger.domain.kube.ages import duration
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import compressed, named, number_of, so_many
 from ganger.domain.scheduling.gpu.draining import in_the_way
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.followers import with_stand_ins

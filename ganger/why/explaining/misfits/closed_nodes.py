@@ -7,9 +7,9 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taints import Toleration
-from ganger.domain.nodes.domain_room import NodeRoom
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.taint_toleration import taints_in_the_way
+from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.nearly_suitable import NearNode, clauses, suitability_for

@@ -13,20 +13,18 @@ from ganger.domain.describing.turns import TriedPod, refused_turn
 from ganger.domain.devices import obstacles as kinds
 from ganger.domain.devices.cel.errors import SelectorCompileError
 from ganger.domain.devices.cel.selector import compile_selector
-from ganger.domain.devices.device import Device
 from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelected
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
+from ganger.domain.devices.resource_slices import Device
 from ganger.domain.devices.selection import selector_view
 from ganger.domain.devices.unallocatable import Unallocatable, UnservedRequest
 from ganger.domain.findings.phrase import Listed, phrase
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_names import compressed
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import compressed, named, number_of, so_many
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.filter import evaluate
-from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
-from ganger.domain.nodes.plugins.claims.pod_claims import used_claims
+from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources, used_claims
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.state.objects import Group, Pod

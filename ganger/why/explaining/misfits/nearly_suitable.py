@@ -16,12 +16,10 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
 from ganger.domain.findings.phrase import Listed, Phrase
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_first
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import compressed, named, number_of
 from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
-from ganger.domain.nodes.domain_room import NodeRoom
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.filter import all_verdicts
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Whole
@@ -32,7 +30,7 @@ from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
-from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
+from ganger.domain.nodes.pods_that_fit import NodeRoom, pods_that_fit_each
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.gpu.reservation import reserve
 from ganger.domain.scheduling.gpu.reservations import for_others

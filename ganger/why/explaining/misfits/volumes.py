@@ -22,17 +22,21 @@ from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     left_attached,
     over_limit,
 )
-from ganger.domain.nodes.plugins.claims.volume_binding import NO_STORAGE, NO_VOLUME, OUT_OF_REACH
-from ganger.domain.nodes.plugins.claims.volume_reach import reaching_all, reaching_any
+from ganger.domain.nodes.plugins.claims.volume_binding import (
+    NO_STORAGE,
+    NO_VOLUME,
+    OUT_OF_REACH,
+    reaching_all,
+    reaching_any,
+)
 from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE, disk_conflicts
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant, never_read
-from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts
+from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts, VolumeNeeds
 from ganger.domain.volumes.matching import available_volumes, flaw_of
-from ganger.domain.volumes.needs import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
     UnservedClaim,

@@ -10,10 +10,9 @@ from typing import NamedTuple
 from ganger.domain.describing.avoided_nodes import IS_AVOIDED
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import Listed, Phrase, phrase
-from ganger.domain.kube.node_names import compressed
 from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
 from ganger.domain.kube.resources import PODS, shortage
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import compressed, named, number_of
 from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.plugins.inter_pod_affinity import REPELLED
 from ganger.domain.nodes.plugins.plugin import NodeFilter

@@ -9,9 +9,8 @@ import numpy as np
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.branches import members_of
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.group_to_try import GroupToTry
+from ganger.domain.scheduling.group_to_try import GroupToTry, members_of
 from ganger.domain.scheduling.placements import Running, candidates
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policies import branch_for

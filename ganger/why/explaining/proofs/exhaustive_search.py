@@ -15,7 +15,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.branches import members_of
+from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.scheduling.pod_rules import pod_rules_apply

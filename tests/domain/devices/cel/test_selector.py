@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from ganger.domain.devices.cel.compiler import compile_tree
 from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
-from ganger.domain.devices.cel.evaluation import CelRun
 from ganger.domain.devices.cel.parser import parse
 from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.cel.values import CelRun
 from ganger.domain.devices.cel.view import device_view
 
 ATTRIBUTES = {

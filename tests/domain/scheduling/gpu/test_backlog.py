@@ -12,7 +12,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodUpdated, Wait
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import next_due
-from ganger.domain.scheduling.gpu import backfillers, candidates, contenders, holds, order
+from ganger.domain.scheduling.gpu import candidates, contenders, holds, order
+from ganger.domain.scheduling.gpu import candidates as backfillers
 from ganger.domain.scheduling.gpu.contenders import begin_of_hold, may_hold, turn_to_hold
 from ganger.domain.state.queue import Entity
 from ganger.testing.manifests import node, within

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.taint_meanings import may_be_tolerated
+from ganger.domain.kube.taints import may_be_tolerated
 from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
 from ganger.domain.quota.tree import QuotaTree
