@@ -1,1 +1,0 @@
-"""The life of a job: its stages, when it has started, and how long it has waited."""

@@ -1,1 +1,0 @@
-"""What differs between Kubernetes 1.35 and 1.38."""
