@@ -21,9 +21,9 @@ from ganger.domain.admission.faults import refusal
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube import kinds
+from ganger.domain.kube.alpha_groups import as_current
 from ganger.domain.kube.kinds import POD, Kind, kind_of
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.versions.alpha_groups import as_current
 from ganger.domain.state.objects import TERMINAL_PHASES, PriorityClassFacts
 from ganger.domain.state.stored_manifests import RUN_SECONDS, can_run_for
 

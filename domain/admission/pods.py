@@ -28,9 +28,9 @@ from ganger.domain.admission.claims.volume_claims import claim_spec_faults
 from ganger.domain.admission.claims.volumes import source_faults, sources_in
 from ganger.domain.admission.taints import toleration_faults
 from ganger.domain.errors import FieldError
+from ganger.domain.kube.alpha_groups import WorkloadRef
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.state.objects import PREEMPT_LOWER
 
 DEFAULT_GRACE_SECONDS = 30

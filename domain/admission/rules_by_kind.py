@@ -28,7 +28,7 @@ from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_c
 from ganger.domain.admission.priority import Classes
 from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
-from ganger.domain.kube.versions.alpha_groups import alpha_version_of
+from ganger.domain.kube.alpha_groups import alpha_version_of
 
 M = TypeVar("M", bound=Object)
 _Group = PodGroup | CompositePodGroup

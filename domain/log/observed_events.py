@@ -4,7 +4,7 @@ from typing import Literal, TypeAlias
 
 import msgspec
 
-from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
+from ganger.domain.kube.version_rules import ClusterVersion, Evidence
 from ganger.domain.log.decision_events import GroupFinding, PreemptionFinding, ShapeFinding
 from ganger.domain.log.envelope import Fact
 

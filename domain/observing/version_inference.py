@@ -10,9 +10,9 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.kube.alpha_groups import V1ALPHA1, V1ALPHA2
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, SCHEDULING, WORKLOAD
-from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, V1ALPHA2
-from ganger.domain.kube.versions.rules import NEWEST, ClusterVersion
+from ganger.domain.kube.version_rules import NEWEST, ClusterVersion
 from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.workloads.kept.observed_manifests import read_as
 

@@ -17,9 +17,9 @@ from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
 from ganger.domain.gpus.fractions import RESERVES_CARD, is_reservation
+from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, WRITTEN_IN
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.versions.alpha_groups import ALPHA_VERSIONS, WRITTEN_IN
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.redaction import claims, gpu_shares

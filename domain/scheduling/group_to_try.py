@@ -1,4 +1,4 @@
-"""What a cycle tries: a group with its pending members in their order, or with its child groups and theirs."""
+"""What a cycle tries: a group with its pending members in order, or with its child groups and theirs."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple

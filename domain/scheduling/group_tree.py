@@ -6,7 +6,7 @@ sees what is left. After a refusal the node usage is as it was before.
 
 A group with a topology constraint must be tried in each domain, and the best domain is kept. There are three
 ways to do that (`_choose`), with the same result: by counting (`survey_domains`), in all domains at once
-(`place_in_all_domains`), or, where members or rules are of many kinds, in one domain after the other.
+(`fill_domains`), or, where members or rules are of many kinds, in one domain after the other.
 
 Source: kube-scheduler 1.37, PodGroup scheduling cycle, with the texts of 1.38 for composites; KEP-6012,
 KEP-5732.

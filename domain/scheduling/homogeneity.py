@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube import messages as texts
-from ganger.domain.kube.versions.alpha_groups import V1ALPHA1
+from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.log.events import FILTER_FAILED
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod, SchedulingSpec

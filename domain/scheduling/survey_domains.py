@@ -7,8 +7,8 @@ alone follows whether the group gets its minCount, and how many members are plac
 placed for real only in the domain that is chosen.
 
 The sums are a cache (`PodCapacity`), which follows the nodes that have changed. So groups after the first one
-cost about one trial, not one for each domain. A group whose members differ in shape is tried in all domains at
-once (`fill_domains`).
+cost about one trial, not one for each domain. A group whose members differ in shape is tried in all
+domains at once (`fill_domains`).
 """
 
 from itertools import groupby

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from ganger.domain.devices.resource_claims import claim_entries, generated_claims
 from ganger.domain.errors import CorruptLog
+from ganger.domain.kube.alpha_groups import alpha_version_of
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, peer_of
 from ganger.domain.kube.pod_shape import PodShape, shape_of
@@ -22,7 +23,6 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import amounts_of, is_sidecar
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.uids import kept_uid
-from ganger.domain.kube.versions.alpha_groups import alpha_version_of
 from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, Generated
 from ganger.domain.state.budgets import DisruptionBudget, budget_of
 from ganger.domain.state.objects import (

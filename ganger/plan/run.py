@@ -7,7 +7,7 @@ from heapq import heapify, heappop, heappush
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.jobs.life import Life
+from ganger.domain.job_life import Life
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev

@@ -15,7 +15,7 @@ from typing import Final
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.versions.rules import ClusterVersion
+from ganger.domain.kube.version_rules import ClusterVersion
 from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched, Payload
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.needed_kinds import DECLARED, is_only_read, listed_as, optional_among

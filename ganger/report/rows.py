@@ -12,7 +12,7 @@ from typing import NamedTuple
 import msgspec
 
 from ganger.domain.gpus.cards import Gpus, Need
-from ganger.domain.jobs.life import Life, Stage
+from ganger.domain.job_life import Life, Stage
 from ganger.domain.kube.taints import Taint
 
 

@@ -14,7 +14,7 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.gpus.cards import Gpus, Need
-from ganger.domain.jobs.life import Life, Stage, stage_of
+from ganger.domain.job_life import Life, Stage, stage_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.report.parts import Part

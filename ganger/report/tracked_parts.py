@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.jobs.life import Stage, fewest_pods
+from ganger.domain.job_life import Stage, fewest_pods
 from ganger.domain.log import events as ev
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group

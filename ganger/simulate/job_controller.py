@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.counts import GpuCounts
-from ganger.domain.jobs.life import Life, stage_of
+from ganger.domain.job_life import Life, stage_of
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.worker.clocks import VirtualClock

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ganger.domain.errors import GangerError
-from ganger.domain.jobs.life import Life
+from ganger.domain.job_life import Life
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured

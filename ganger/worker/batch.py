@@ -9,8 +9,8 @@ from ganger.domain.admission import admit
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
 from ganger.domain.admission.deletion import Removal, delete, ended, release
+from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_in
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
-from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, alpha_version_of, group_in
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.objects import TERMINAL_PHASES, Group, PriorityClassFacts

@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.jobs.life import Life, Stage, stage_of
+from ganger.domain.job_life import Life, Stage, stage_of
 
 
 @given(st.lists(st.sampled_from(Stage), max_size=8))

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.versions.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_in
+from ganger.domain.kube.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_in
 from ganger.domain.log.envelope import canonical
 from ganger.domain.observing.gangs.gang_members import maker_of
 from ganger.domain.observing.journal import Journal

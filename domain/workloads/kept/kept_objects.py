@@ -12,8 +12,8 @@ import msgspec
 
 from ganger.domain.devices.resource_claims import ENTRY_ANNOTATION, EXTENDED_RESOURCE_ANNOTATION
 from ganger.domain.gpus import fractions
+from ganger.domain.kube.alpha_groups import WorkloadRef
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS
-from ganger.domain.kube.versions.alpha_groups import WorkloadRef
 from ganger.domain.state.stored_manifests import (
     INFER_GANG,
     KAI_PREFERRED,

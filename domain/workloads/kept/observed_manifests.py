@@ -8,6 +8,7 @@ import msgspec
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
+from ganger.domain.kube.alpha_groups import WRITTEN_IN, as_current
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
     COMPOSITE_POD_GROUP,
@@ -16,7 +17,6 @@ from ganger.domain.kube.kinds import (
     VOLUME_KINDS,
     Kind,
 )
-from ganger.domain.kube.versions.alpha_groups import WRITTEN_IN, as_current
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.stored_manifests import (
     SYSTEM,

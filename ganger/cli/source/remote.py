@@ -8,11 +8,11 @@ from ganger.cli.settings import DEFAULT_NAMESPACE
 from ganger.cli.source.client import Client, ObjectList, path_of
 from ganger.cli.source.objects import RequestResult, Shown
 from ganger.cli.targets import NamedObject, parse_named
+from ganger.domain.kube.alpha_groups import as_current
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import milli, whole
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.kube.versions.alpha_groups import as_current
 from ganger.history.history import Entry
 from ganger.tables.printer_columns import Header, Table
 from ganger.tables.status_words import key_of

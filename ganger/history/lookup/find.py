@@ -5,8 +5,8 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found
-from ganger.domain.kube.versions.alpha_groups import V1ALPHA1
 from ganger.domain.kube.wording import number_of
 from ganger.domain.state.state import State
 from ganger.history.history import history

@@ -28,7 +28,7 @@ from ganger.domain.describing.figures import (
 )
 from ganger.domain.findings.finding import Loss, Outlook
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, ShownFinding, ShownWarning
-from ganger.domain.kube.versions.rules import ClusterVersion, Evidence
+from ganger.domain.kube.version_rules import ClusterVersion, Evidence
 
 LEVELS = (0, 1, 2, 3)
 """Levels of detail. 0: verdict and summary. 1: quorum, reasons by shape, the tree. 2: nodes grouped by

@@ -8,11 +8,11 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
+from ganger.domain import job_life as life
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
-from ganger.domain.jobs import life
-from ganger.domain.jobs.life import fewest_pods, pods_lacking
+from ganger.domain.job_life import fewest_pods, pods_lacking
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import Progress

@@ -11,7 +11,7 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.gpus.counts import total_of
-from ganger.domain.jobs.life import Stage
+from ganger.domain.job_life import Stage
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of
