@@ -17,12 +17,12 @@ from ganger.domain.admission.claims import (
     csi,
     device_claims,
     device_classes,
-    device_taints,
     slices,
     storage_classes,
     volume_claims,
     volumes,
 )
+from ganger.domain.admission.claims import slices as device_taints
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_controllers
 from ganger.domain.admission.priority import Classes

@@ -10,6 +10,9 @@ from math import ceil
 from typing import Any, NamedTuple
 
 from ganger.domain.devices.allocations import AllocatedDevice, Allocation
+from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError
+from ganger.domain.devices.cel.selector import compile_selector
+from ganger.domain.devices.cel.view import DeviceView, device_view
 from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.obstacles import (
     CapacityShort,
@@ -23,7 +26,6 @@ from ganger.domain.devices.obstacles import (
 )
 from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFacts
 from ganger.domain.devices.resource_slices import CounterId, Device, PoolId
-from ganger.domain.devices.selection import selector_answer
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Term, equality
 from ganger.domain.kube.quantities import canonical_quantity, parse_quantity, quantity_like
@@ -32,6 +34,8 @@ from ganger.domain.kube.uids import uid_text
 
 _SELECTOR_STEPS = 10
 """So many steps of a selector take about as long as one step of a search."""
+
+_KEPT_ANSWERS = 32
 
 
 class DevicePick(NamedTuple):
@@ -258,3 +262,32 @@ def _in_range(valid_range: Mapping[str, Any], requested: str) -> str | None:
     else:
         rounded = canonical_quantity(requested)
     return rounded if most is None or parse_quantity(rounded) <= parse_quantity(most) else None
+
+
+# Whether a selector matches a device.
+
+
+def selector_answer(expression: str, device: Device) -> tuple[bool | str, int]:
+    """Whether the selector `expression` matches, or the text of its error; and its steps."""
+    answer = device.answers.get(expression)
+    if answer is None:
+        if len(device.answers) >= _KEPT_ANSWERS:
+            device.answers.clear()
+        answer = device.answers[expression] = _evaluate(expression, device)
+    return answer
+
+
+def _evaluate(expression: str, device: Device) -> tuple[bool | str, int]:
+    try:
+        selector = compile_selector(expression)
+    except SelectorCompileError as error:
+        return f"CEL compile error: {error}", len(expression)
+    view = selector_view(device)
+    try:
+        return selector.matches(view), selector.steps(view)
+    except SelectorRuntimeError as error:
+        return f"CEL runtime error: {error}", selector.steps(view)
+
+
+def selector_view(device: Device) -> DeviceView:
+    return device_view(device.id.driver, device.manifest)

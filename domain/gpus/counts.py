@@ -377,6 +377,6 @@ def _on(
 
 
 def _matches(selectors: Iterable[str], device: Device) -> bool:
-    from ganger.domain.devices.selection import selector_answer  # CEL is slow to import
+    from ganger.domain.devices.picks import selector_answer  # CEL is slow to import
 
     return all(selector_answer(selector, device)[0] is True for selector in selectors)

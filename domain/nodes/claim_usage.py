@@ -12,8 +12,13 @@ import numpy as np
 
 from ganger.domain.log.events import ClaimPayload, DevicesDeallocated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points, Rows
-from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, NodeAnswer, PodRefused, Reservation
-from ganger.domain.nodes.plugins.claims.claimant import Claimant
+from ganger.domain.nodes.plugins.claims.claim_cycle import (
+    Claimant,
+    ClaimCycle,
+    NodeAnswer,
+    PodRefused,
+    Reservation,
+)
 from ganger.domain.nodes.verdict import Verdict
 
 _UNKNOWN: Final = -1

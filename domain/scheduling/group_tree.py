@@ -33,8 +33,14 @@ from ganger.domain.scheduling.homogeneity import Fault, Rule
 from ganger.domain.scheduling.placement_score import best_domain
 from ganger.domain.scheduling.placements import UndeterminedDomain, candidates, most_nominated
 from ganger.domain.scheduling.quorum import QuorumCheck, quorum
-from ganger.domain.scheduling.shortfall import shortfall, shortfalls
-from ganger.domain.scheduling.survey_domains import can_fill_domains, can_survey, fill_domains, survey
+from ganger.domain.scheduling.survey_domains import (
+    can_fill_domains,
+    can_survey,
+    fill_domains,
+    shortfall,
+    shortfalls,
+    survey,
+)
 from ganger.domain.state.objects import Pod
 
 

@@ -23,7 +23,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.uids import KeptUid, uid_text
 from ganger.domain.log.events import Deletion, Wait
-from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, ExtendedClaim, Generated
+from ganger.domain.nodes.plugins.claims.claim_cycle import ContainerRequest, ExtendedClaim, Generated
 from ganger.domain.volumes.facts import VolumeNeeds
 
 PREEMPT_LOWER = "PreemptLowerPriority"

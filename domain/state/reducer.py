@@ -35,7 +35,7 @@ from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
 from ganger.domain.kube.uids import kept_uid
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
-from ganger.domain.nodes.plugins.claims.claimant import ExtendedClaim
+from ganger.domain.nodes.plugins.claims.claim_cycle import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of

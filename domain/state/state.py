@@ -27,7 +27,7 @@ from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ContainerRequest
 from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex

@@ -23,7 +23,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import amounts_of, is_sidecar
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.uids import kept_uid
-from ganger.domain.nodes.plugins.claims.claimant import ContainerRequest, Generated
+from ganger.domain.nodes.plugins.claims.claim_cycle import ContainerRequest, Generated
 from ganger.domain.state.budgets import DisruptionBudget, budget_of
 from ganger.domain.state.objects import (
     POD_GROUP,

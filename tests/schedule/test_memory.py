@@ -16,7 +16,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
 from ganger.domain.state import queue, stored_manifests
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.state.gpu import part as residents
+from ganger.domain.state.gpu import part
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs import makers
 from ganger.domain.workloads.jobs.owners import JOB_NAME
@@ -34,7 +34,7 @@ FIXED_SIZES = (
     (gpu_counts, "_MOST_KEPT"),
     (node_columns, "_REMEMBERED"),
     (node_usage, "_MOST_CACHES"),
-    (residents, "_CACHES"),
+    (part, "_CACHES"),
 )
 """Caches that hold a few megabytes at most. A test has too few Jobs to fill them."""
 

@@ -10,7 +10,7 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
-from ganger.store.databases import postgres as listen
+from ganger.store.databases import postgres
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
 from support.commands.forking import Forked
@@ -173,9 +173,7 @@ def test_listening_costs_little(heard: Heard) -> None:
 def test_a_notice_that_comes_during_a_check_is_not_left_until_the_next(
     postgres_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    notify = (
-        f"SELECT pg_notify('{listen.CHANNEL}', '{listen.notice('late', 7)}'), (%s::int, %s::text[]), false"
-    )
-    monkeypatch.setattr(listen, "_END_STALLED", notify)
+    notify = f"SELECT pg_notify('{postgres.CHANNEL}', '{postgres.notice('late', 7)}'), (%s::int, %s::text[]), false"
+    monkeypatch.setattr(postgres, "_END_STALLED", notify)
     with closing(postgres_store.backend.listen()) as listener, socket.socket() as never_woken:
         assert listener.wait(never_woken) == [("late", 7)]

@@ -8,7 +8,6 @@ from ganger.testing import memory_cluster, memory_log
 from ganger.testing.manifests import node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker import cycle_worker
-from ganger.worker import cycle_worker as livelock
 from ganger.worker.clocks import START, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Livelock
@@ -18,7 +17,7 @@ TOO_LARGE = (node("n", cpu="1"), pod("p", cpu="2"))
 
 @pytest.fixture(autouse=True)
 def few_steps(monkeypatch):
-    monkeypatch.setattr(livelock, "_SPARE_STEPS", 20)
+    monkeypatch.setattr(cycle_worker, "_SPARE_STEPS", 20)
 
 
 def always_again(state, now):

@@ -3,7 +3,7 @@ import threading
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.worker.work_queue import WorkQueue
+from ganger.worker.pool import WorkQueue
 
 TIMEOUT_S = 60
 

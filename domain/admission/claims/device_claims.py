@@ -30,8 +30,8 @@ from ganger.domain.admission.claims.checks import (
     unique,
 )
 from ganger.domain.admission.claims.device_classes import MOST_ITEMS, device_selector_faults, opaque_faults
-from ganger.domain.admission.claims.device_taints import device_toleration_faults
 from ganger.domain.admission.claims.other_writers import OtherObjects
+from ganger.domain.admission.claims.slices import device_toleration_faults
 from ganger.domain.kube.kinds import NAMESPACE
 
 _Claim = ResourceClaim | ResourceClaimTemplate

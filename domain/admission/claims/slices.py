@@ -1,4 +1,4 @@
-"""Validates ResourceSlices.
+"""Validates ResourceSlices, taints of devices and their tolerations, and DeviceTaintRules.
 
 Source: Kubernetes 1.37, pkg/apis/resource/validation.
 """
@@ -13,6 +13,10 @@ from ganger.domain.admission.api_types.resource import (
     Counter,
     Device,
     DeviceAttribute,
+    DeviceTaint,
+    DeviceTaintRule,
+    DeviceTaintRuleSpec,
+    DeviceToleration,
     ResourcePool,
     ResourceSlice,
     ResourceSliceSpec,
@@ -24,6 +28,7 @@ from ganger.domain.admission.claims.checks import (
     attribute_name,
     driver_name,
     items_at,
+    one_of,
     optional_name,
     pool_name,
     required_fields,
@@ -31,7 +36,6 @@ from ganger.domain.admission.claims.checks import (
     unchanged,
     unique,
 )
-from ganger.domain.admission.claims.device_taints import device_taint_faults
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver
 from ganger.domain.kube.quantities import parse_quantity
@@ -46,6 +50,8 @@ _NODES_OF_DEVICE = (
     "exactly one of `nodeName`, `nodeSelector`, or `allNodes` is required "
     "when `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
 )
+
+_EFFECTS = ("NoExecute", "NoSchedule", "None")
 
 
 def slice_faults(made: ResourceSlice) -> Faults:
@@ -113,7 +119,7 @@ def _device_faults(path: str, device: Device) -> Faults:
     yield from _property_faults(path, device)
     yield from at_most(f"{path}.taints", device.taints, _MOST_TAINTS)
     for at, taint in items_at(f"{path}.taints", device.taints):
-        yield from device_taint_faults(at, taint)
+        yield from _device_taint_faults(at, taint)
     for at, consumed in items_at(f"{path}.consumesCounters", device.consumes_counters):
         yield from required_name(f"{at}.counterSet", consumed.counter_set, names.label)
         yield from _counter_faults(f"{at}.counters", consumed.counters)
@@ -189,3 +195,31 @@ def _counter_faults(path: str, counters: Mapping[str, Counter] | None) -> Faults
     for name, counter in (counters or {}).items():
         yield from required_fields(f"{path}[{name}]", counter, "value")
         yield from optional_name(f"{path}[{name}]", name, names.label)
+
+
+def rule_faults(rule: DeviceTaintRule) -> Faults:
+    spec = rule.spec or DeviceTaintRuleSpec()
+    if (selector := spec.device_selector) is not None:
+        if selector.driver is not None:
+            yield from driver_name("spec.deviceSelector.driver", selector.driver)
+        if selector.pool is not None:
+            yield from pool_name("spec.deviceSelector.pool", selector.pool)
+        yield from optional_name("spec.deviceSelector.device", selector.device, names.label)
+    yield from _device_taint_faults("spec.taint", spec.taint or DeviceTaint())
+
+
+def _device_taint_faults(path: str, taint: DeviceTaint) -> Faults:
+    yield from required_name(f"{path}.key", taint.key, names.qualified)
+    yield from optional_name(f"{path}.value", taint.value, names.label_value)
+    yield from required_fields(path, taint, "effect")
+    yield from one_of(f"{path}.effect", taint.effect or None, _EFFECTS)
+
+
+def device_toleration_faults(path: str, toleration: DeviceToleration) -> Faults:
+    yield from optional_name(f"{path}.key", toleration.key or None, names.qualified)
+    yield from one_of(f"{path}.operator", toleration.operator, ("Equal", "Exists"))
+    if toleration.operator == "Exists" and toleration.value:
+        yield faults.invalid(f"{path}.value", toleration.value, "must be empty for operator `Exists`")
+    else:
+        yield from optional_name(f"{path}.value", toleration.value, names.label_value)
+    yield from one_of(f"{path}.effect", toleration.effect or None, _EFFECTS)

@@ -20,8 +20,7 @@ from typing import ClassVar
 
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.gpu.victim_costs import Cost, VictimCosts
-from ganger.domain.scheduling.gpu.victim_plan import Free, Planner, Resources
+from ganger.domain.scheduling.gpu.victim_plan import Cost, Free, Planner, Resources, VictimCosts
 from ganger.domain.scheduling.group_tree import Placed
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
 from ganger.domain.scheduling.policy import (

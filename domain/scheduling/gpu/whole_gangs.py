@@ -1,7 +1,7 @@
 """Whole gangs as victims: members above the minimum are evicted singly, and then the gang as a whole.
 
 Below the minimum, the remaining members could do no work. A native PodGroup keeps its `disruptionMode`. Here,
-a gang with members above its minimum stays in single units; `victim_costs` knows when all of them must go.
+a gang with members above its minimum stays in single units; `VictimCosts` knows when all of them must go.
 """
 
 from collections import Counter

@@ -52,7 +52,7 @@ class GpuClaims:
 
     def on_node(self, devices: DeviceObjects, node: str) -> int:
         """How many GPUs the ResourceSlices give to `node` alone."""
-        from ganger.domain.devices.selection import selector_answer  # CEL is slow to import
+        from ganger.domain.devices.picks import selector_answer  # CEL is slow to import
 
         return sum(
             any(

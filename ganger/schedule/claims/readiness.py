@@ -8,7 +8,7 @@ from typing import TypeAlias
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
-from ganger.domain.nodes.plugins.claims.claimant import Claimant
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
 from ganger.domain.nodes.plugins.claims.dynamic_resources import UsedClaim, used_claims
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_manifest, made_claims
 from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim

@@ -9,8 +9,7 @@ from typing import Any
 
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.device_objects import DeviceUsage
-from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, PodRefused
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle, PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
 from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone

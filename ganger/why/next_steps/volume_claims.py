@@ -16,7 +16,7 @@ from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_A
 from ganger.domain.kube.wording import named
 from ganger.domain.state.unread_claims import never_read
 from ganger.domain.volumes.facts import VolumeClaimFacts
-from ganger.domain.volumes.matching import available_volumes
+from ganger.domain.volumes.supply import available_volumes
 from ganger.why.case.case import Case
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 

@@ -20,8 +20,8 @@ from ganger.domain.volumes.facts import (
     volume_facts,
     with_claim_ref,
 )
-from ganger.domain.volumes.matching import VolumeFlaw, available_volumes, flaw_of, volume_set_aside
 from ganger.domain.volumes.objects import VolumeObjects
+from ganger.domain.volumes.supply import VolumeFlaw, available_volumes, flaw_of, volume_set_aside
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, existing
 

@@ -8,11 +8,10 @@ import pytest
 
 from ganger.domain.devices import obstacles as ob
 from ganger.domain.devices.allocations import allocation_manifest, allocation_of
-from ganger.domain.devices.allocator import DeviceSearch
+from ganger.domain.devices.allocator import DeviceSearch, Unallocatable, why_unallocatable
 from ganger.domain.devices.picks import allocation_for, consumption
 from ganger.domain.devices.resource_claims import DeviceConstraint, DeviceRequest, ResourceClaimFacts
 from ganger.domain.devices.resource_slices import Device
-from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
 from ganger.domain.kube.taints import Taint
 from support.objects.devices import (
     COSTLY,

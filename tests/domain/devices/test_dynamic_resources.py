@@ -9,8 +9,15 @@ from msgspec.structs import replace
 from ganger.domain.devices.resource_claims import ClaimEntry
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
-from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, NodeAnswer, PodRefused
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster, ContainerRequest, Generated
+from ganger.domain.nodes.plugins.claims.claim_cycle import (
+    FITS,
+    Claimant,
+    ClaimCluster,
+    ContainerRequest,
+    Generated,
+    NodeAnswer,
+    PodRefused,
+)
 from ganger.domain.nodes.plugins.claims.dynamic_resources import (
     CANNOT_ALLOCATE,
     NOT_AVAILABLE,

@@ -5,8 +5,7 @@ from typing import ClassVar, Generic
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.nodes.node_columns import Points
-from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, D
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle, D
 from ganger.domain.nodes.plugins.plugin import Filter
 from ganger.domain.nodes.plugins.score_plugin import Score
 

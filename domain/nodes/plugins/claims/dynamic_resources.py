@@ -17,14 +17,15 @@ from ganger.domain.devices.allocator import (
     TIMED_OUT,
     AllocationError,
     DeviceSearch,
+    Unallocatable,
     attributes_read,
     node_key,
+    why_unallocatable,
 )
 from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.picks import allocation_for
 from ganger.domain.devices.pools import AttributeNames
 from ganger.domain.devices.resource_claims import ClaimConsumer, ClaimedDevices, ResourceClaimFacts
-from ganger.domain.devices.unallocatable import Unallocatable, why_unallocatable
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
@@ -32,13 +33,15 @@ from ganger.domain.log.envelope import canonical
 from ganger.domain.nodes.node_columns import Points
 from ganger.domain.nodes.plugins.claims.claim_cycle import (
     FITS,
+    Claimant,
+    ClaimCluster,
     ClaimCycle,
+    ContainerRequest,
     NodeAnswer,
     PodRefused,
     Reservation,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster, ContainerRequest
 from ganger.domain.nodes.plugins.claims.extended_resources import (
     extended_claim,
     extended_claim_manifest,

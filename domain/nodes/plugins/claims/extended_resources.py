@@ -15,7 +15,7 @@ from ganger.domain.devices.resource_claims import (
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.uids import uid_text
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ContainerRequest, ExtendedClaim
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ContainerRequest, ExtendedClaim
 
 _MAX_PREFIX = 58
 _SUFFIX = 5

@@ -14,12 +14,17 @@ from ganger.domain.kube.node_selectors import Term
 from ganger.domain.log.events import VolumeChosen
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.node_selection import matching
-from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, NodeAnswer, PodRefused, Reservation
+from ganger.domain.nodes.plugins.claims.claim_cycle import (
+    Claimant,
+    ClaimCluster,
+    ClaimCycle,
+    NodeAnswer,
+    PodRefused,
+    Reservation,
+)
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.volume_users import existing_claim
 from ganger.domain.volumes.facts import ClaimUse, VolumeClaimFacts
-from ganger.domain.volumes.matching import volume_set_aside
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
     DelayedClaim,
@@ -30,6 +35,7 @@ from ganger.domain.volumes.supply import (
     labels_read,
     serving_order,
     supply,
+    volume_set_aside,
 )
 from ganger.domain.volumes.topology import Reach, reaches
 

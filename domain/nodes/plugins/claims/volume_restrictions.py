@@ -4,9 +4,14 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, ClaimCycle, NodeAnswer
+from ganger.domain.nodes.plugins.claims.claim_cycle import (
+    FITS,
+    Claimant,
+    ClaimCluster,
+    ClaimCycle,
+    NodeAnswer,
+)
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers, existing_claim, named_claims
 from ganger.domain.volumes.facts import InlineDisk, VolumeNeeds
 

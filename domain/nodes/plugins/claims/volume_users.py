@@ -4,8 +4,7 @@ from collections.abc import Mapping
 from typing import Self
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimCycle, D, PodRefused
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
+from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ClaimCluster, ClaimCycle, D, PodRefused
 from ganger.domain.volumes.facts import VolumeClaimFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 

@@ -5,9 +5,15 @@ from typing import Self, TypeAlias
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import Requirement
-from ganger.domain.nodes.plugins.claims.claim_cycle import FITS, ClaimCycle, NodeAnswer, PodRefused
+from ganger.domain.nodes.plugins.claims.claim_cycle import (
+    FITS,
+    Claimant,
+    ClaimCluster,
+    ClaimCycle,
+    NodeAnswer,
+    PodRefused,
+)
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
-from ganger.domain.nodes.plugins.claims.claimant import Claimant, ClaimCluster
 from ganger.domain.nodes.plugins.claims.volume_users import existing_claim, named_claims
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.topology import in_zones, zones_of

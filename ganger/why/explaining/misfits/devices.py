@@ -11,13 +11,13 @@ from typing import assert_never
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.describing.turns import TriedPod, refused_turn
 from ganger.domain.devices import obstacles as kinds
+from ganger.domain.devices.allocator import Unallocatable, UnservedRequest
 from ganger.domain.devices.cel.errors import SelectorCompileError
 from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelected
+from ganger.domain.devices.picks import selector_view
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.devices.resource_slices import Device
-from ganger.domain.devices.selection import selector_view
-from ganger.domain.devices.unallocatable import Unallocatable, UnservedRequest
 from ganger.domain.findings.phrase import Listed, phrase
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts

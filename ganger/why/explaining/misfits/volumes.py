@@ -36,13 +36,14 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant, never_read
 from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts, VolumeNeeds
-from ganger.domain.volumes.matching import available_volumes, flaw_of
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
     UnservedClaim,
     VolumeLack,
+    available_volumes,
     capacities_on,
     delayed_claim,
+    flaw_of,
     serving_order,
     supply,
 )

@@ -13,7 +13,6 @@ from ganger.domain.log.events import PodUpdated, Wait
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, order
-from ganger.domain.scheduling.gpu import candidates as backfillers
 from ganger.domain.scheduling.gpu.contenders import begin_of_hold, may_hold, turn_to_hold
 from ganger.domain.state.queue import Entity
 from ganger.testing.manifests import node, within
@@ -160,7 +159,7 @@ def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
     count(CapacityBound, "may_fit")
     count(holds, "Candidate")
     count(candidates, "is_exempt")
-    count(backfillers, "latest_end")
+    count(candidates, "latest_end")
     count(contenders, "begin_of_hold")
     count(order, "_age")
     cluster.run(2)
