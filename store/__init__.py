@@ -1,1 +1,4 @@
-"""The event log in SQL: append, read, hash chain, snapshots, leases, files."""
+"""The event log in SQL: append, read, hash chain, snapshots, leases, files.
+
+Start with `log.py`, then `append.py`.
+"""

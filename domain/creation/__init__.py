@@ -1,1 +1,4 @@
-"""What the API server does with a new Pod: the rules of its admission plugins, on plain manifests."""
+"""What the API server does with a new Pod: the rules of its admission plugins, on plain manifests.
+
+Start with `defaults.py`.
+"""

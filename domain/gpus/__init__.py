@@ -1,1 +1,1 @@
-"""How many GPUs of which model a Pod, a template or a node has. `counts.GpuCounts` is the entry."""
+"""How many GPUs of which model a Pod, a template or a node has. Start with `counts.py`."""

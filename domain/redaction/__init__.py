@@ -1,1 +1,1 @@
-"""Replaces the names in a log by pseudonyms."""
+"""Replaces the names in a log by pseudonyms. Start with `redaction.py`."""

@@ -1,1 +1,4 @@
-"""The scheduling cycle: gangs, trees of groups, topology domains, preemption, diagnosis."""
+"""The scheduling cycle: gangs, trees of groups, topology domains, preemption, diagnosis.
+
+Start with `cycle.py`.
+"""

@@ -1,1 +1,4 @@
-"""Schedules a cluster: the loop, the commit of decisions, clocks, the simulated kubelet."""
+"""Runs a cluster: requests, the cycle worker, the atomic commit, clocks, and the simulated kubelet.
+
+Start with `cycle_worker.py`, which decides, and `atomic_commit.py`, which appends each decision.
+"""

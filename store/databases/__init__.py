@@ -1,1 +1,1 @@
-"""The differences between SQLite and PostgreSQL, behind one interface."""
+"""The differences between SQLite and PostgreSQL, behind one interface. Start with `backend.py`."""

@@ -1,1 +1,1 @@
-"""Logs and whole stores as files: export, import, backup."""
+"""Logs and whole stores as files: export, import, backup. Start with `archive.py`."""

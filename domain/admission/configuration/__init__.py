@@ -1,1 +1,1 @@
-"""KubeSchedulerConfiguration: read, validated, and written again."""
+"""KubeSchedulerConfiguration: read, validated, and written again. Start with `read.py`."""

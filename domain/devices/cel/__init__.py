@@ -1,6 +1,6 @@
 """Device selectors in the Common Expression Language (decision 0040).
 
-`selector` and `view` are the interface. A text goes through `lexer`, `parser`, `checker` and `compiler`.
+Start with `selector.py`. A text goes through `lexer`, `parser`, `checker` and `compiler`.
 
 docs/compatibility.md has the main differences from Kubernetes. These are the corner cases:
 

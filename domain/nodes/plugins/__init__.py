@@ -1,1 +1,4 @@
-"""Scheduling plugins, one module each; `registry` has their order."""
+"""The scheduling plugins: filters and scores.
+
+Each plugin is a module, and `registry.py` lists them in their order. Start with `plugin.py`.
+"""

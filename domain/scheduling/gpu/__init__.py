@@ -7,5 +7,5 @@
 
 `reservations` combines rules 4 and 5, and `draining` chooses the nodes for both, by `expected_ends`.
 When things fail, `avoided_nodes` keeps jobs off refusing nodes, and `paying_evictions` pauses preemptors.
-`policy` says where each rule enters the cycle.
+Start with `policy.py`, which says where each rule enters the cycle.
 """

@@ -1,5 +1,4 @@
-"""What a State remembers for the policy `gpu`: `part` has the fields, and `fold` changes them.
+"""What a State remembers for the policy `gpu`. The rules that read it are in `scheduling/gpu`.
 
-Holds are in `holds`, lost members in `vacancies` and `services`, and what has gone wrong in `stuck`,
-`refusals` and `pauses`. The rules that read all this are in `scheduling/gpu`.
+Start with `part.py`, which has the fields, and `fold.py`, which changes them.
 """

@@ -1,1 +1,1 @@
-"""A State as bytes, and back."""
+"""A State as bytes, and back. Start with `codec.py`."""

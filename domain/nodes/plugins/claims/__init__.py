@@ -1,1 +1,4 @@
-"""The plugins about volumes and devices."""
+"""The plugins about volumes and devices.
+
+Each plugin is a module, and `../registry.py` lists them. Start with `claim_cycle.py`.
+"""
