@@ -1,4 +1,4 @@
-"""What victims cost and free, and a greedy choice by resources. `cheapest_victims` checks it with the filters.
+"""What victims cost and free, and a greedy choice by resources. `cheapest_victims` checks it with filters.
 
 Free capacity is used first. Each node then offers the cheapest victims that let one more Pod fit. The offer
 with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several nodes

@@ -8,7 +8,7 @@ from ganger.advising.unread_objects import gone_nodes
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Listed, Phrase, Ref
-from ganger.domain.kube import node_readiness
+from ganger.domain.kube import node_facts
 from ganger.domain.kube.wording import named, number_of
 from ganger.domain.state.gpu.stuck import is_unreachable
 from ganger.domain.state.objects import Pod
@@ -26,7 +26,7 @@ _PROVIDES: Final = re.compile(r"driver|plugin|toolkit")
 def is_ready(case: Case, node: str) -> bool:
     if case.state.observed is None:
         return True  # the simulated kubelet starts Pods on every node
-    return node_readiness.is_ready(_conditions(case, node), case.state.nodes.facts(node).taints)
+    return node_facts.is_ready(_conditions(case, node), case.state.nodes.facts(node).taints)
 
 
 def is_lost(case: Case, node: str) -> bool:
