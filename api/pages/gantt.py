@@ -17,8 +17,7 @@ from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, gpu_noun
 from ganger.history.holding import SCHEDULED, NodesHeld, next_start
-from ganger.history.time_window import TimeWindow, until_now
-from ganger.history.timeline import DAY, LEAST_POINTS, timeline
+from ganger.history.timeline import DAY, LEAST_POINTS, TimeWindow, timeline, until_now
 from ganger.history.times.moments import Moment
 from ganger.report.projection import Unfinished
 from ganger.report.rows import JobRow

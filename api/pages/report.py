@@ -26,8 +26,7 @@ from ganger.api.queries import state_in, time
 from ganger.api.routers.report import ONLY_SEEN
 from ganger.domain.kube.ages import duration, duration_of_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.history.time_window import TimeWindow, until_now
-from ganger.history.timeline import round_step
+from ganger.history.timeline import TimeWindow, round_step, until_now
 from ganger.history.times.moments import FORMS, is_moment, written_in_utc
 from ganger.report.gpus_in_time import series_of
 from ganger.report.projection import Unfinished, projection_of

@@ -54,7 +54,7 @@ from ganger.domain.kube.kinds import (
 from ganger.history.history import Entry, decision_of, entries, events_of
 from ganger.history.job_progress import JobProgress, last_phases, progress_of
 from ganger.history.lookup.named_jobs import JobFinder
-from ganger.history.time_window import gang_in_time
+from ganger.history.timeline import gang_in_time
 from ganger.store.catalog import stream_names
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS

@@ -24,8 +24,7 @@ from ganger.api.pages.timeline_chart import (
 )
 from ganger.api.pages.words import exact_moment
 from ganger.api.queries import time, under_either_name
-from ganger.history.time_window import GangInTime, TimeWindow, until_now, window_of_log
-from ganger.history.timeline import moments_at
+from ganger.history.timeline import GangInTime, TimeWindow, moments_at, until_now, window_of_log
 from ganger.report.projection import Unfinished
 from ganger.worker.cluster import Cluster
 

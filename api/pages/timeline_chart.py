@@ -18,8 +18,7 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import gpu_figure, so_many
 from ganger.history.holding import AttemptInTime
-from ganger.history.time_window import TimeWindow
-from ganger.history.timeline import ResourceInTime, TimelineMoment, round_step
+from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, round_step
 from ganger.history.times.moments import Moment
 from ganger.report.gpus_in_time import Level, cards_at, guessed_in, jobs_at, moments_with_gpus
 from ganger.report.projection import Unfinished

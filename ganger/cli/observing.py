@@ -19,7 +19,7 @@ from ganger.domain.workloads.read_scope import LISTS, summed_up
 from ganger.history.times.moments import Moment as LogMoment
 from ganger.sources.reading.files import Source, Tally, opened_source
 from ganger.sources.reading.following import follow
-from ganger.sources.reading.later_list import two_lists
+from ganger.sources.reading.one_moment import two_lists
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster

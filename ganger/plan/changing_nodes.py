@@ -17,8 +17,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.plan.load import Load, Node, NodeChange
 from ganger.plan.node_pool import are_twins, renamed, selects_by_name
+from ganger.plan.repeated_refusals import UnloggedCluster
 from ganger.plan.run_objects import deletion_of
-from ganger.plan.unlogged import UnloggedCluster
 
 
 class ChangingNodes:

@@ -1,4 +1,4 @@
-"""A worker for runs without a log, which does not repeat an attempt that is certain to be refused again.
+"""Runs without a log: their cluster, and a worker that does not repeat a certain refusal.
 
 Under the policy `kube-scheduler`, each Pod that ends wakes most of the queue, and nearly all of those
 attempts are refused. They cannot simply be left out: a refusal sends its entity to the end of the queue and
@@ -14,15 +14,19 @@ A test compares the bindings with those of the plain Worker.
 """
 
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any, Final, NamedTuple
 
+import msgspec
+
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
+from ganger.domain.log.events import Event, Payload
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.scheduling.cycle import decide, decide_for
+from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.backoff import backoff_us
@@ -30,11 +34,64 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.pre_bind import next_timeout
 from ganger.domain.state.queue import Asks, Entity, Lane, LastOutcome
 from ganger.domain.state.queueing_hints import is_constrained
+from ganger.domain.state.reducer import fold
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.requeueing import repeat_refusal
 from ganger.domain.state.state import State
-from ganger.plan.unlogged import UnloggedCluster
-from ganger.worker.cycle_worker import UNHURRIED, Limits, Worker, earliest
+from ganger.store.fair_lock import FairLock
+from ganger.worker.batch import Batch
+from ganger.worker.clocks import Clock
+from ganger.worker.cluster import random_uid
+from ganger.worker.cycle_worker import UNHURRIED, Limits, Listener, Worker, earliest
+
+
+class UnloggedCluster:
+    """A `Schedulable` in memory. `manifests` has those that its owner keeps, by their positions.
+
+    `before_fold` gets each batch before the State does.
+    """
+
+    is_observed = False
+
+    def __init__(self, clock: Clock, new_uid: Callable[[], str] = random_uid) -> None:
+        self.state, self.clock, self.lock, self.jumps = State(), clock, FairLock(), 0
+        self.manifests: dict[int, msgspec.Raw] = {}
+        self.before_fold: Callable[[Sequence[Payload]], None] | None = None
+        self._listeners: list[Listener] = []
+        self._new_uid = new_uid
+
+    def listen(self, listener: Listener) -> None:
+        self._listeners.append(listener)
+
+    def unlisten(self, listener: Listener) -> None:
+        self._listeners.remove(listener)
+
+    def new_batch(self) -> Batch:
+        return Batch(self.state, self.manifest_at, now=self.clock.now(), new_uid=self._new_uid)
+
+    def refresh(self) -> list[Event]:
+        return []
+
+    def manifest_at(self, position: int) -> dict[str, Any]:
+        manifest: dict[str, Any] = msgspec.json.decode(self.manifests[position])
+        return manifest
+
+    def append(self, payloads: Sequence[Payload], **_: object) -> list[Event]:
+        at, state = self.clock.now(), self.state
+        if self.before_fold is not None:
+            self.before_fold(payloads)
+        events = [Event(position, at, each) for position, each in enumerate(payloads, state.position + 1)]
+        fold(state, events)
+        for listener in self._listeners:
+            listener(state, events)
+        return events
+
+    def commit(self, decision: Decision, **_: object) -> list[Event]:
+        return self.append(decision.payloads)
+
+    def commit_run(self, decisions: Iterable[Decision], **_: object) -> list[Event]:
+        return [event for decision in decisions for event in self.append(decision.payloads)]
+
 
 # Equal refused entities that move through the queue as one, in a run under the policy `kube-scheduler`.
 #

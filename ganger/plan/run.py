@@ -16,7 +16,7 @@ from ganger.plan.changing_nodes import ChangingNodes
 from ganger.plan.load import Job, Load, Node, Pods
 from ganger.plan.queues.jobs import without_loose_gangs
 from ganger.plan.queues.kueue import Admissions, was_admitted
-from ganger.plan.repeated_refusals import SkippingWorker
+from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster
 from ganger.plan.run_objects import (
     RunObjects,
     deletion_of,
@@ -24,7 +24,6 @@ from ganger.plan.run_objects import (
     name_in_run,
     report_of_start,
 )
-from ganger.plan.unlogged import UnloggedCluster
 from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, groups_of, wait_seconds
 from ganger.plan.withdrawals import Withdrawals, Withdrawn
 from ganger.simulate.job_controller import JobController, SimulatedJob

@@ -23,8 +23,7 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import LISTS, lacks_other_namespaces
 from ganger.history.gaps import OVERDUE_US, gap_notes
-from ganger.history.time_window import until_now
-from ganger.history.timeline import DAY
+from ganger.history.timeline import DAY, until_now
 from ganger.report.rows import Capacity, JobRow, Period, Projection
 from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError

@@ -39,10 +39,9 @@ from ganger.schedule.evictor import Evictor
 from ganger.schedule.figures import SchedulerFigures
 from ganger.schedule.leading import Candidate, Lead
 from ganger.schedule.name_lease import NameLease, lease_probe
-from ganger.schedule.probes import MAY_BIND, MAY_READ, Probe, binding_probe
+from ganger.schedule.probes import MAY_BIND, MAY_READ, Probe, binding_probe, check_rights
 from ganger.schedule.reconcile import Reconciling, ResourceVersions
 from ganger.schedule.requests import RequestPool, Requests
-from ganger.schedule.rights import check_rights
 from ganger.schedule.status_reporter import Because, StatusReporter
 from ganger.schedule.watchdog import TRY_EVERY_S, Watchdog
 from ganger.sources.api_server.client import ApiClient

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.resources import CPU, MEMORY, PODS, amounts_of, quantity_of
-from ganger.tables import claim_words
+from ganger.tables import status_words as claim_words
 from ganger.tables.status_words import (
     Shown,
     conditions,

@@ -12,7 +12,7 @@ from starlette.requests import Request
 from ganger.api.access import PathRight, Right
 from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS, access_rules
 from ganger.domain.kube.kinds import KINDS
-from ganger.record.resources import RESOURCES
+from support.api_servers.recorder_resources import RESOURCES
 from support.commands.deployed import grants
 
 

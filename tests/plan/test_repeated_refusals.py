@@ -12,8 +12,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.plan import repeated_refusals as equal_entities
-from ganger.plan.repeated_refusals import SkippingWorker
-from ganger.plan.unlogged import UnloggedCluster
+from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster
 from ganger.testing.actions import Apply, perform
 from ganger.testing.manifests import leaf, node, pod, priority_class, within
 from ganger.worker.clocks import START, VirtualClock

@@ -34,9 +34,9 @@ from ganger.domain.log.events import (
     Wait,
 )
 from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
-from ganger.record.resources import RESOURCES
 from ganger.store.databases.postgres import CONNECTING, POOLED, POOLED_SINGLE, SESSION
 from soak.__main__ import SCENARIOS
+from support.api_servers.recorder_resources import RESOURCES
 from support.paths import REPO
 
 DOCS = REPO / "docs"

@@ -28,7 +28,6 @@ from ganger.history.gaps import gaps_between
 from ganger.history.history import history
 from ganger.record.arrivals import Scope
 from ganger.record.recorder import OtherNamespaces, Recorder
-from ganger.record.resources import RESOURCES
 from ganger.record.starting_over import LastingRecorder
 from ganger.record.writer import RecordWriter
 from ganger.sources.api_server.client import ApiClient
@@ -43,6 +42,7 @@ from ganger.why.question import why
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.changing_api_server import ChangingApiServer
+from support.api_servers.recorder_resources import RESOURCES
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.objects.build import group, node, pod
 from support.objects.claim_users import disk_user, gpu_user

@@ -29,10 +29,9 @@ from ganger.domain.observing.gangs.default_groups import (
     WorkloadGroups,
     group_of_job_pod,
 )
-from ganger.domain.observing.gangs.gang_members import maker_of
+from ganger.domain.observing.gangs.gang_members import PresentPod, PresentPods, maker_of, present_in
 from ganger.domain.observing.gangs.gang_terms import GangTerms
 from ganger.domain.observing.gangs.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
-from ganger.domain.observing.gangs.present_pods import PresentPod, PresentPods, present_in
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.known_objects import KnownObjects
 from ganger.domain.state.gating import GANG_NAME

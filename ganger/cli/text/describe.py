@@ -9,10 +9,10 @@ from ganger.domain.kube.ages import age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.history.history import Entry
-from ganger.tables.claim_words import claims_of
 from ganger.tables.dumping import dump
 from ganger.tables.printer_columns import allocatable_of
 from ganger.tables.status_words import (
+    claims_of,
     first_seen,
     group_of,
     key_of,

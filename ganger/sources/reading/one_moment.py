@@ -1,10 +1,14 @@
-"""Several lists as one moment of a cluster."""
+"""Several lists of one cluster: as one moment, or as what happened between them."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from ganger.domain.workloads.needed_kinds import turn_of
 from ganger.sources.reading.files import BadSource, Moment, Source
-from ganger.sources.reading.same_cluster import check_same_cluster
+from ganger.sources.reading.same_cluster import check_same_cluster, outline_of
+from ganger.sources.saved.mapped_text import releasing
 
 
 def one_moment(lists: Sequence[Source]) -> list[Moment]:
@@ -24,3 +28,49 @@ def one_moment(lists: Sequence[Source]) -> list[Moment]:
         if other is None or not 0 < moment.version < other.version:
             newest[identity] = moment
     return sorted(newest.values(), key=lambda moment: turn_of(moment.seen.api_group, moment.seen.kind))
+
+
+# Two lists of one cluster, as what happened between them.
+
+
+class TwoLists(NamedTuple):
+    """The first list and the changes to the second, in the order of time.
+
+    `before` and `after` are the times of the lists in microseconds. The second can be the older one: what it
+    changes is still told after `before`.
+    """
+
+    source: Source
+    before: int
+    after: int
+
+
+def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
+    """`first`, then what is different in `second`. Both are lists, and are read at once.
+
+    Raises BadSource if they are of different clusters.
+    """
+    old, new = one_moment(first), one_moment(second)
+    check_same_cluster((*old, *new))
+    before, after = (max((moment.at for moment in moments), default=0) for moments in (old, new))
+    later = max(after, before + 1)
+    kept = {_identity(moment) for moment in releasing(new)}
+    gone = [moment for moment in releasing(reversed(old)) if _identity(moment) not in kept]
+
+    def moments() -> Iterator[Moment]:
+        for moment in old:
+            yield Moment(before, moment.seen, moment.place)
+        for moment in gone:
+            yield Moment(later, replace(moment.seen, change="DELETED"), moment.place)
+        for moment in new:
+            yield Moment(later, moment.seen, moment.place)
+
+    lacks = tuple(dict.fromkeys(lack for source in (*first, *second) for lack in source.lacks))
+    return TwoLists(
+        Source("watch", moments(), lacks, minor=max(source.minor for source in second)), before, after
+    )
+
+
+def _identity(moment: Moment) -> tuple[str, str, str | None, str]:
+    metadata = outline_of(moment.seen.object).metadata
+    return moment.seen.api_group, moment.seen.kind, metadata.namespace, metadata.name

@@ -15,7 +15,7 @@ from ganger.domain.log.events import ObjectGone
 from ganger.history.history import Entry, entries, events_of, gap_entries
 from ganger.history.holding import SCHEDULED, attempts_among
 from ganger.history.lives import Life, events_below, lives_of, subject_in_log
-from ganger.history.time_window import GangInTime, TimeWindow, window_of_wait
+from ganger.history.timeline import GangInTime, TimeWindow, window_of_wait
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

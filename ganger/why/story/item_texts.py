@@ -14,8 +14,8 @@ from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import named, so_many
 from ganger.domain.log import events as ev
-from ganger.history.admissions import Turn
 from ganger.history.lives import Life
+from ganger.history.read_changes import Turn
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MOST_MOMENTS, PastJob, cause_in
 from ganger.why.story.rivals import Rivals

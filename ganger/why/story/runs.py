@@ -24,9 +24,8 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
-from ganger.history.admissions import Turn
 from ganger.history.history import attempt_in, ends_pod, phase_in
-from ganger.history.read_changes import ReadChange, ReadChanges
+from ganger.history.read_changes import ReadChange, ReadChanges, Turn
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 

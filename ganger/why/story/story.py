@@ -11,8 +11,8 @@ from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.kinds import known_kind
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import so_many
-from ganger.history.admissions import Turn
 from ganger.history.lives import Life
+from ganger.history.read_changes import Turn
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.item_texts import item_of
