@@ -173,8 +173,10 @@ def test_listening_costs_little(heard: Heard) -> None:
 def test_a_notice_that_comes_during_a_check_is_not_left_until_the_next(
     postgres_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    notify = f"SELECT pg_notify('{postgres.CHANNEL}', '{postgres.notice('late', 7)}'), "
+    notify = (
+        f"SELECT pg_notify('{postgres.CHANNEL}', '{postgres.notice('late', 7)}'), "
         "(%s::int, %s::text[]), false"
+    )
     monkeypatch.setattr(postgres, "_END_STALLED", notify)
     with closing(postgres_store.backend.listen()) as listener, socket.socket() as never_woken:
         assert listener.wait(never_woken) == [("late", 7)]
