@@ -60,7 +60,8 @@ from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.kept_help import HelpQuestion, served_budget
 from ganger.why.question import why, why_job
-from ganger.why.story.excerpt import Excerpt, job_in_time
+from ganger.why.story.excerpt import Excerpt
+from ganger.why.story.job_in_time import job_in_time
 from ganger.worker.cluster import Cluster
 
 ROWS: Final = 200

@@ -21,7 +21,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in
 from ganger.why.case.scheduling_unit import Standing
 from ganger.why.case.warnings import warnings_about
-from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.scheduling.unplaced_pods import its_pods
 from ganger.why.checks.started import has_started
 
 _NEXT_STEPS: Final = {

@@ -131,3 +131,16 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
     since: str | None = None
     phase: str | None = None
     capacity: tuple[Capacity, ...] = ()
+
+
+class ClaimObstacle(NamedTuple):
+    """What is said about the volumes or devices of a refused Pod.
+
+    `objects` are the subjects in its `text`, and `resource` is short where a volume is.
+    `absent` are the objects that it needs and that do not exist, as in `DeviceClass gpu`.
+    """
+
+    text: str | Phrase
+    objects: tuple[str, ...] = ()
+    resource: str | None = None
+    absent: tuple[str, ...] = ()

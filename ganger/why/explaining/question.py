@@ -202,9 +202,6 @@ def refused(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
     )
 
 
-# Which entity preempted an object, from the log.
-
-
 def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
     """Which entity preempted the object of the question; None if none did.
 
@@ -223,9 +220,6 @@ def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
         pod="" if whole or evicted.event.released else evicted.event.pod,
         released=evicted.event.released or UNSET,
     )
-
-
-# Sentences for Pods whose node is decided, but which wait for their volumes or devices.
 
 
 def assumed_below(state: State, group: Group) -> list[Pod]:

@@ -212,11 +212,11 @@ def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -
     return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)
 
 
-# Without the store of `ganger schedule`, a Trial finds the holds anew, by the policy on its Lease.
-
-
 def _under_published_policy(given: Trial, goal: Entity) -> Trial:
-    """A fork of `given`, with the policy `gpu` and its holds if the scheduler of `goal` has it."""
+    """A fork of `given`, with the policy `gpu` and its holds if the scheduler of `goal` has it.
+
+    Without the store of `ganger schedule`, the holds are found anew, by the policy on its Lease.
+    """
     state, pod = given.state, next(given.state.pending_of(goal), None)
     published = published_policy(state, pod.spec.scheduler) if pod and state.others_decide else None
     if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu)):

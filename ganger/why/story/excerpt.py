@@ -9,13 +9,9 @@ from typing import NamedTuple, Self
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, known_kind, not_found
-from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.kube.wording import named
-from ganger.domain.log.events import ObjectGone
 from ganger.history.history import Entry, entries, events_of, gap_entries
-from ganger.history.holding import SCHEDULED, attempts_among
 from ganger.history.lives import Life, events_below, lives_of, subject_in_log
-from ganger.history.timeline import GangInTime, TimeWindow, window_of_wait
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -134,15 +130,3 @@ class Excerpt:
         if self.until.position is None:
             return self.cluster.log.position_at(self.until.at)
         return self.until.position
-
-
-def job_in_time(excerpt: Excerpt, possible: TimeWindow) -> GangInTime:
-    """A job until it last got nodes, was deleted, or the log ends. Raises NotFound if it never existed."""
-    log, events = excerpt.cluster.log, list(excerpt.existing().events())
-    attempts, created = list(attempts_among(events)), possible.nearest(events[0].at)
-    (last,) = log.history(excerpt.subjects[0], limit=1, newest_first=True)
-    if attempts and attempts[-1].outcome == SCHEDULED:
-        end = parse_rfc3339(attempts[-1].time)
-    else:
-        end = last.at if last.type == ObjectGone.__name__ else log.head().at
-    return GangInTime(created, attempts, window_of_wait(created, max(end, created), possible))

@@ -182,7 +182,7 @@ class NoJobYetCheck(Check):
             return
         runs = case.once(cron_runs)
         if not (isinstance(runs, str) or runs.are_on_time):
-            return  # the check `missed_runs` says why no Job comes
+            return  # MissedRunsCheck says why no Job comes
         last = (top.manifest.get("status") or {}).get("lastScheduleTime")
         clauses: list[Phrase] = [
             (f"it creates one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)

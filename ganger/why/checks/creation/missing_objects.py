@@ -36,15 +36,13 @@ class ServiceAccountMissing(TemplateCheck):
         name = pods.spec.get("serviceAccountName") or pods.spec.get("serviceAccount")
         # Each namespace has the account `default`. Without it, those of this namespace were not read.
         if name and case.get(SERVICE_ACCOUNT, "default") and case.get(SERVICE_ACCOUNT, name) is None:
-            yield _missing_service_account(case, name)
+            yield _no_account(case, name)
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        return (
-            None if case.get(SERVICE_ACCOUNT, refusal.name) else _missing_service_account(case, refusal.name)
-        )
+        return None if case.get(SERVICE_ACCOUNT, refusal.name) else _no_account(case, refusal.name)
 
 
-def _missing_service_account(case: Case, name: str) -> Objection:
+def _no_account(case: Case, name: str) -> Objection:
     ref = Ref(SERVICE_ACCOUNT.name, case.ref.namespace, name)
     manifest = {"apiVersion": "v1", "kind": ref.kind, "metadata": {"namespace": ref.namespace, "name": name}}
     remedy = Remedy(
@@ -81,21 +79,19 @@ class PriorityClassMissing(TemplateCheck):
         name = pods.spec.get("priorityClassName")
         is_read = has_listed_all(case.state, PRIORITY_CLASS) or not never_read(case.state, PRIORITY_CLASS)
         if name and is_read and not _exists(case, name):
-            yield _missing_priority_class(case, name)
+            yield _no_priority_class(case, name)
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         names = [pods.asked.get("priorityClassName") for pods in to_create(case).pods]
         is_dropped = case.forked_at is not None and knows_templates(case) and not any(names)
-        return (
-            None if is_dropped or _exists(case, refusal.name) else _missing_priority_class(case, refusal.name)
-        )
+        return None if is_dropped or _exists(case, refusal.name) else _no_priority_class(case, refusal.name)
 
 
 def _exists(case: Case, name: str) -> bool:
     return name in case.state.priority_classes or name in SYSTEM_CLASSES
 
 
-def _missing_priority_class(case: Case, name: str) -> Objection:
+def _no_priority_class(case: Case, name: str) -> Objection:
     ref = Ref(PRIORITY_CLASS.name, "", name)
     create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit(case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None))
@@ -110,7 +106,7 @@ class RuntimeClassMissing(TemplateCheck):
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("runtimeClassName")
         if name and case.has_read(RUNTIME_CLASS) and case.get(RUNTIME_CLASS, name) is None:
-            yield _missing_runtime_class(case, name)
+            yield _no_runtime_class(case, name)
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         names = [pods.spec.get("runtimeClassName") for pods in to_create(case).pods]
@@ -118,11 +114,11 @@ class RuntimeClassMissing(TemplateCheck):
         return (
             None
             if is_dropped or case.get(RUNTIME_CLASS, refusal.name)
-            else _missing_runtime_class(case, refusal.name)
+            else _no_runtime_class(case, refusal.name)
         )
 
 
-def _missing_runtime_class(case: Case, name: str) -> Objection:
+def _no_runtime_class(case: Case, name: str) -> Objection:
     ref = Ref(RUNTIME_CLASS.kind.name, "", name)
     create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
     drop = resubmit(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))

@@ -27,7 +27,7 @@ from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, 
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import pods_needed
 from ganger.why.checks.common.scale_up import scale_up_answers
-from ganger.why.checks.scheduling.placement_words import pending_of_one_role
+from ganger.why.checks.scheduling.unplaced_pods import pending_of_one_role
 
 _OF_DAEMON_SET: Final = "pod-template-generation"
 """The label that a DaemonSet gives to its Pods."""

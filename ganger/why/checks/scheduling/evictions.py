@@ -15,7 +15,7 @@ from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.why.checks.binding.kai_binder import kai_gangs, last_start
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import advice
-from ganger.why.checks.scheduling.placement_words import cause_clauses
+from ganger.why.checks.scheduling.unplaced_pods import cause_clauses
 from ganger.why.checks.started import enough_are_bound
 
 _ACTIONS: Final = {

@@ -31,7 +31,7 @@ from ganger.why.checks.scheduling.kept_off import (
     refused_entity,
     usage_without_reservations,
 )
-from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.scheduling.unplaced_pods import its_pods
 from ganger.why.trial.trial import Trial
 
 _AVOIDED: Final = "scheduling.nodeAvoided"

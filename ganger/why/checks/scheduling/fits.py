@@ -20,7 +20,7 @@ from ganger.why.checks.binding.kai_binder import is_with_binder
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.program_logs import program_of, reading_program_log, stalled_us, unless_settled
 from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
-from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.scheduling.unplaced_pods import its_pods
 
 
 class FitsOrNotJudged(Check):

@@ -29,7 +29,7 @@ from ganger.domain.workloads.jobs.owners import owner_of
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import Standing
 from ganger.why.checks.check import Check
-from ganger.why.checks.scheduling.placement_words import its_pods
+from ganger.why.checks.scheduling.unplaced_pods import its_pods
 
 UNLOGGED = "the release of ganger that refused it did not log its reservations"
 

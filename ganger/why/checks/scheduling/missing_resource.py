@@ -24,8 +24,7 @@ from ganger.why.checks.common.node_health import failing_provider, reading_log, 
 from ganger.why.checks.common.pod_faults import advice, of_its_pods
 from ganger.why.checks.common.scale_up import scale_up_answers
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
-from ganger.why.checks.scheduling.placement_words import its_pods
-from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods, with_other_spec
+from ganger.why.checks.scheduling.unplaced_pods import its_pods, unplaced_pods, with_other_spec
 
 _SIMILAR: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""

@@ -33,7 +33,7 @@ from ganger.why.checks.common.free_room import (
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import waits_for_avoided_nodes
 from ganger.why.checks.scheduling.kept_off import is_kept_off
-from ganger.why.checks.scheduling.placement_words import about_cause, cause_clauses, its_pods
+from ganger.why.checks.scheduling.unplaced_pods import about_cause, cause_clauses, its_pods
 
 _OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
 

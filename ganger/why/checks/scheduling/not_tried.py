@@ -19,7 +19,7 @@ from ganger.why.case.same_cause import causes_in
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import advice
-from ganger.why.checks.scheduling.placement_words import creating_absent, its_pods
+from ganger.why.checks.scheduling.unplaced_pods import creating_absent, its_pods
 
 
 class NotTried(Check):

@@ -22,7 +22,7 @@ from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
 from ganger.why.checks.awaited.examined import with_node_users
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import ends_one_by_one, never_fits
-from ganger.why.checks.scheduling.placement_words import about_cause, cause_clauses
+from ganger.why.checks.scheduling.unplaced_pods import about_cause, cause_clauses
 from ganger.why.explaining.explain import explain
 from ganger.why.trial.dry_run_scheduler import Opinion
 from ganger.why.trial.unknown_room import shortage_in_all, why_unknown

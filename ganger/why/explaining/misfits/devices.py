@@ -31,8 +31,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import judged_claimant
-from ganger.why.explaining.analysis import RootCause
-from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.why.explaining.analysis import ClaimObstacle, RootCause
 
 _COMPARED = 128
 """No more nodes with matching devices are compared to find the one which lacks least."""

@@ -48,7 +48,7 @@ from ganger.domain.volumes.supply import (
     supply,
 )
 from ganger.domain.volumes.topology import in_zones, reaches, zones_of
-from ganger.why.explaining.misfits.claim_obstacle import ClaimObstacle
+from ganger.why.explaining.analysis import ClaimObstacle
 from ganger.why.explaining.misfits.nearly_suitable import Suitability
 
 _PLACES = {"zone": "in zone", "region": "in region", "hostname": "on node"}

@@ -1,0 +1,19 @@
+"""The time of a job's wait, for a chart. It is apart from `excerpt.py`, since only the page loads charts."""
+
+from ganger.domain.kube.times import parse_rfc3339
+from ganger.domain.log.events import ObjectGone
+from ganger.history.holding import SCHEDULED, attempts_among
+from ganger.history.timeline import GangInTime, TimeWindow, window_of_wait
+from ganger.why.story.excerpt import Excerpt
+
+
+def job_in_time(excerpt: Excerpt, possible: TimeWindow) -> GangInTime:
+    """A job until it last got nodes, was deleted, or the log ends. Raises NotFound if it never existed."""
+    log, events = excerpt.cluster.log, list(excerpt.existing().events())
+    attempts, created = list(attempts_among(events)), possible.nearest(events[0].at)
+    (last,) = log.history(excerpt.subjects[0], limit=1, newest_first=True)
+    if attempts and attempts[-1].outcome == SCHEDULED:
+        end = parse_rfc3339(attempts[-1].time)
+    else:
+        end = last.at if last.type == ObjectGone.__name__ else log.head().at
+    return GangInTime(created, attempts, window_of_wait(created, max(end, created), possible))
