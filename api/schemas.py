@@ -63,7 +63,7 @@ _HIDDEN_SCHEMA: Final = {
 }
 
 
-def described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
+def _described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
     """The schemas of the structs `roots` and of all their parts, by name."""
     _, schemas = msgspec.json.schema_components(roots, ref_template=REFERENCE)
     for schema in schemas.values():
@@ -292,11 +292,11 @@ _ANSWERS: Final = (
 
 def schemas_of_answers() -> dict[str, dict[str, Any]]:
     """The schemas of all answers and of their parts, by name."""
-    found = described_schemas(_ANSWERS)
+    found = _described_schemas(_ANSWERS)
     del found[LoggedEvent.__name__]  # Python gets this decoded event, but the routes send the stored line
     stored = {LoggedEvent.__name__: EVENT}
-    sent = {name: _as_sent(with_renamed(schema, stored)) for name, schema in found.items()}
-    return sent | schemas_of_events(sent[EVENT], taken=sent)
+    sent = {name: _as_sent(_with_renamed(schema, stored)) for name, schema in found.items()}
+    return sent | _schemas_of_events(sent[EVENT], taken=sent)
 
 
 def _as_sent(schema: dict[str, Any]) -> dict[str, Any]:
@@ -343,15 +343,15 @@ def answers(
 # one schema for each type of event, with the shared fields of the envelope and the payload of that type.
 
 
-def schemas_of_events(envelope: Schema, taken: Container[str]) -> dict[str, Schema]:
+def _schemas_of_events(envelope: Schema, taken: Container[str]) -> dict[str, Schema]:
     """The schemas of all events and of their parts, by name. `envelope` is the schema of `Envelope`.
 
     A payload has the name of its class. If an answer has `taken` that name, `Payload` is appended.
     """
-    parts = described_schemas(list(PAYLOADS.values()))
+    parts = _described_schemas(list(PAYLOADS.values()))
     names = {name: f"{name}Payload" if name in taken else name for name in parts}
     schemas = {
-        names[name]: _as_stored(with_renamed(schema, names)) | {"title": names[name]}
+        names[name]: _as_stored(_with_renamed(schema, names)) | {"title": names[name]}
         for name, schema in parts.items()
     }
     events = {kind: _event(kind, schemas[names[kind]], envelope["properties"]) for kind in PAYLOADS}
@@ -366,13 +366,13 @@ def schemas_of_events(envelope: Schema, taken: Container[str]) -> dict[str, Sche
     return schemas | {each["title"]: each for each in wholes}
 
 
-def with_renamed(schema: Any, names: Mapping[str, str]) -> Any:
+def _with_renamed(schema: Any, names: Mapping[str, str]) -> Any:
     """A copy of `schema` that refers to other schemas by their new `names`."""
     if isinstance(schema, list):
-        return [with_renamed(each, names) for each in schema]
+        return [_with_renamed(each, names) for each in schema]
     if not isinstance(schema, dict):
         return schema
-    copy = {key: with_renamed(value, names) for key, value in schema.items()}
+    copy = {key: _with_renamed(value, names) for key, value in schema.items()}
     if "$ref" in copy:
         name = copy["$ref"].rpartition("/")[2]
         copy["$ref"] = REFERENCE.format(name=names.get(name, name))

@@ -77,7 +77,7 @@ class Guard:
             await send(message)
 
         answer = partial(self._app, scope, receive)
-        await answer_while_allowed(answer, send_uncached, check, policy_of(scope).now_us)
+        await _answer_while_allowed(answer, send_uncached, check, policy_of(scope).now_us)
 
     def _route_of(self, scope: Scope) -> tuple[str, dict[str, str]]:
         """The path of the route that would answer, and the values of its parameters."""
@@ -114,7 +114,7 @@ class _AccessEnded(Exception):
     """Stops the application. It has no handler for this error."""
 
 
-async def answer_while_allowed(
+async def _answer_while_allowed(
     answer: Callable[[Send], Awaitable[None]],
     send: Send,
     check: Callable[[], None],

@@ -252,9 +252,9 @@ class Replacing:
         if not isinstance(changed, dict):
             raise BadRequest("error decoding patch: the result is not an object")
         check_type(changed, kind, self._resource.api_version)
-        check_name(changed, self._name)
+        _check_name(changed, self._name)
         self._unknown.check(changed, None if self._unknown.patch is None else found.stored)
-        manifest = with_status_as_stored(changed, found)
+        manifest = _with_status_as_stored(changed, found)
         replace = batch.replace_status if self._status else batch.replace
         outcome = replace(manifest, namespace=self._namespace)
         self.manifest, self.version = manifest, found.shown["metadata"].get("resourceVersion")
@@ -263,11 +263,11 @@ class Replacing:
 
 def by_manifest(manifest: dict[str, Any], name: str) -> Change:
     """The change that replaces any object by `manifest`. Raises BadRequest if its name is not `name`."""
-    check_name(manifest, name)
+    _check_name(manifest, name)
     return lambda _: manifest
 
 
-def check_name(manifest: Mapping[str, Any], name: str) -> None:
+def _check_name(manifest: Mapping[str, Any], name: str) -> None:
     """Raise BadRequest if `manifest` has another name than the path."""
     found = name_of(manifest)
     if not found:
@@ -285,7 +285,7 @@ def name_of(manifest: Mapping[str, Any]) -> str | None:
     return name if isinstance(name, str) and name else None
 
 
-def with_status_as_stored(manifest: Mapping[str, Any], found: ObjectRead) -> dict[str, Any]:
+def _with_status_as_stored(manifest: Mapping[str, Any], found: ObjectRead) -> dict[str, Any]:
     """`manifest`, which a client made from an object that it read, without what ganger adds to the status.
 
     That is computed from the log and must not be stored. Otherwise a request that changes nothing would be a

@@ -64,7 +64,7 @@ def metrics_app(
     return Starlette(
         routes=[
             Route("/metrics", metrics),
-            Route("/livez", partial(probe, why_not_live, 500)),
+            Route("/livez", partial(probe, _why_not_live, 500)),
             Route("/readyz", partial(probe, why_not_working, 503)),
         ]
     )
@@ -94,7 +94,7 @@ def answering(app: Starlette, listener: socket.socket) -> Iterator[None]:
 # The probes of a recorder. Each returns its problems, and none if it passes.
 
 
-def why_not_live(figures: Figures, steady_s: float) -> list[str]:
+def _why_not_live(figures: Figures, steady_s: float) -> list[str]:
     """Fails only if the loop hangs. A restart does not help if the API server or the store is away."""
     age_s = steady_s - figures.counted_at
     return [f"the recorder has done nothing for {age_s:.0f}s"] if age_s > HANGS_AFTER_S else []

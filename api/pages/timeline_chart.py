@@ -79,13 +79,13 @@ def column_starts(window: TimeWindow) -> range:
     return range(window.begin - window.begin % step, window.end + -window.end % step + step, step)
 
 
-def resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
+def _resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
     """The resources that nodes have or Pods request at one of `moments`, GPUs first."""
     names = {name for each in moments for name, amount in each.resources.items() if amount != _NOTHING}
     return sorted(names, key=scarce_first)
 
 
-def levels_of(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
+def _levels_of(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
     """The amounts of one resource, or of CARDS."""
     amounts = (
         (each.gpus if resource == CARDS else each.resources.get(resource)) or _NOTHING for each in moments
@@ -227,7 +227,7 @@ def view_of(
     request: Request, served: Served, page: PageFrame, times: Sequence[int], moments: Sequence[TimelineMoment]
 ) -> ChartView:
     """The view that the user chose, or else the first. `moments` are the totals at `times`."""
-    resources, chosen = resources_in(moments), page.chosen.get("resource")
+    resources, chosen = _resources_in(moments), page.chosen.get("resource")
     if page.has_queues:
         try:
             projection = served.pages.projection(times[0], page.within_s(served.pages))
@@ -272,4 +272,4 @@ def _of_totals(moments: Sequence[TimelineMoment], resources: Sequence[str], chos
     resource = chosen or next(iter(resources), CPU)
     if resource not in (*resources, CPU):
         resource = ""  # any word of the user: to hide a name in it would confirm a guess
-    return ChartView(resources, resource, levels_of(moments, resource))
+    return ChartView(resources, resource, _levels_of(moments, resource))

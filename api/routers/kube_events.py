@@ -48,9 +48,9 @@ def _router(resource: Resource) -> APIRouter:
     router = APIRouter(tags=[resource.api_version], route_class=ScanRoute)
 
     def listed(request: Request, served: Served, namespace: str | None, query: ListQuery) -> Response:
-        check_events_list(query)
+        _check_events_list(query)
         then = moment_of(served.cluster, query)
-        found = list_events(served.cluster, resource, namespace, query, then)
+        found = _list_events(served.cluster, resource, namespace, query, then)
         return Tables(request).list_reply(served.cluster, resource, found, View(now=then.now))
 
     @router.get(resource.collection, summary="List events", responses=answers(ObjectList, *_ANSWERS))
@@ -68,13 +68,13 @@ def _router(resource: Resource) -> APIRouter:
     @router.get(resource.item, summary="Read an Event", responses=answers(Object, *_ANSWERS))
     def read(request: Request, served: Existing, namespace: str, name: str, query: Get) -> Response:
         then = moment_of(served.cluster, query)
-        found = get_event(served.cluster, resource, namespace, name, then)
+        found = _get_event(served.cluster, resource, namespace, name, then)
         return Tables(request).reply(served.cluster, resource, found, View(now=then.now))
 
     return router
 
 
-def check_events_list(query: ListQuery) -> None:
+def _check_events_list(query: ListQuery) -> None:
     """Raise MethodNotAllowed for a watch, Invalid as for other lists."""
     if query.watch:
         raise MethodNotAllowed(
@@ -94,7 +94,7 @@ def moment_of(cluster: Cluster, query: GetQuery) -> Moment:
     return selected or Moment(cluster.log.head().position, cluster.clock.now())
 
 
-def get_event(
+def _get_event(
     cluster: Cluster, resource: Resource, namespace: str, name: str, then: Moment
 ) -> dict[str, Any]:
     """The Event as it was at `then`, however old it is. Raises NotFound."""
@@ -104,7 +104,7 @@ def get_event(
     raise not_found(resource.kind, name)
 
 
-def list_events(
+def _list_events(
     cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, then: Moment
 ) -> dict[str, Any]:
     """An `EventList` as of `then`, by namespace and name: of the last hour, or all of a Pod that the fields

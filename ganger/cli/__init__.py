@@ -1,1 +1,1 @@
-"""The `ganger` command."""
+"""The `ganger` command: it parses arguments, calls the other folders and prints. Start with `main.py`."""

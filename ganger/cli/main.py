@@ -15,8 +15,12 @@ from click.shell_completion import CompletionItem
 
 from ganger.cli.errors import FromServer, about_file, in_lower_case
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
-from ganger.cli.source.kubectl_flags import is_only_of_plugin, with_kubectl_flags, without_truth_values
-from ganger.cli.source.store_options import with_store_options
+from ganger.cli.source.store_options import (
+    is_only_of_plugin,
+    with_kubectl_flags,
+    with_store_options,
+    without_truth_values,
+)
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
@@ -79,11 +83,6 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "completion": "Print the completion script for a shell.",
     },
 }
-_FOLDERS = {
-    **dict.fromkeys(("ui", "record", "schedule", "disagreements", "mcp", "dump", "dump-command"), "running."),
-    **dict.fromkeys(("version", "completion"), "about."),
-}
-"""The folders of the commands whose modules are not directly in `ganger/cli/commands/`."""
 COMMANDS = {name: text for commands in SECTIONS.values() for name, text in commands.items()}
 
 
@@ -98,7 +97,7 @@ class Commands(click.Group):
         """The subcommand of this name, None if there is none."""
         if cmd_name not in COMMANDS:
             return None
-        module = _FOLDERS.get(cmd_name, "") + cmd_name.replace("-", "_")
+        module = cmd_name.replace("-", "_")
         command: click.Command = import_module(f"ganger.cli.commands.{module}").command
         # The kubeconfig of `serve` is not for a cluster to read, but for --auth.
         is_plugin = ctx.info_name == KUBECTL_PLUGIN and cmd_name != "serve"

@@ -1,6 +1,8 @@
 """The threads of `ganger record` and `ganger schedule`: the recorder, its reports, and a server beside it."""
 
+import ctypes
 import os
+import platform
 import signal
 import time
 from collections.abc import Callable, Iterator
@@ -23,6 +25,9 @@ from ganger.worker.cluster import Cluster
 
 REPORT_EVERY_S: Final = 60
 PROGRESS_EVERY_S: Final = 2
+
+_M_ARENA_MAX: Final = -8
+"""The parameter of `mallopt`, from glibc's malloc.h."""
 
 
 class Follower(Protocol):
@@ -133,3 +138,13 @@ def _report(progress: RecorderProgress, done: Event) -> None:
         if not any(kind.listing for kind in figures.kinds.values()):
             every_s = REPORT_EVERY_S
         before, since = figures, now
+
+
+def use_one_arena() -> None:
+    """Let the threads that start later share one heap, so that the memory does not grow for hours.
+
+    By default, glibc has up to eight heaps for each core, and each heap keeps the memory of its largest
+    scrape. Python runs one thread at a time, so more heaps gain no speed. MALLOC_ARENA_MAX overrides this.
+    """
+    if "MALLOC_ARENA_MAX" not in os.environ and platform.libc_ver()[0] == "glibc":
+        ctypes.CDLL(None).mallopt(_M_ARENA_MAX, 1)

@@ -10,11 +10,10 @@ from typing import Self
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import read_configuration, read_manifests
 from ganger.cli.settings import Settings
-from ganger.cli.source.asked_kinds import read_for
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
 from ganger.cli.source.kept_open import KeptSource
 from ganger.cli.source.local_questions import LocalQuestions
-from ganger.cli.targets import AskedName, AskedPeriod, parse_named
+from ganger.cli.targets import AskedName, AskedPeriod, parse_named, read_for
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
 from ganger.history.times.moments import span_of

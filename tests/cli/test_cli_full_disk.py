@@ -11,7 +11,7 @@ from unittest.mock import patch
 import pytest
 import yaml
 
-from ganger.cli.junit import write_junit
+from ganger.cli.commands.test import write_junit
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreLocked
 from ganger.store.log import EventLog

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from ganger.cli.commands.test import parse_keywords
 from ganger.cli.console import align
-from ganger.cli.keywords import parse_keywords
 from ganger.domain.kube.ages import age, duration
 from ganger.domain.kube.times import SECOND, rfc3339
 

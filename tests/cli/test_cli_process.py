@@ -201,7 +201,7 @@ def test_colour_is_for_terminals(book: MemoryCluster, ganger: Ganger) -> None:
 
 def test_a_bug_is_one_line_and_not_a_no(folder: Path) -> None:
     broken = (
-        "import ganger.cli.commands.about.version as v; v.command.callback = lambda: {}['x'];"
+        "import ganger.cli.commands.version as v; v.command.callback = lambda: {}['x'];"
         "from ganger.cli.main import main; main()"
     )
     done = subprocess.run(

@@ -24,7 +24,7 @@ NEEDED = {
 
 
 def original(name: str) -> click.Command:
-    module = main._FOLDERS.get(name, "") + name.replace("-", "_")
+    module = name.replace("-", "_")
     return main.import_module(f"ganger.cli.commands.{module}").command
 
 

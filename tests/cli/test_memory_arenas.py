@@ -9,7 +9,7 @@ import pytest
 
 PROGRAM = """
 import ctypes, threading
-from ganger.cli.memory_arenas import use_one_arena
+from ganger.cli.recording import use_one_arena
 
 use_one_arena()
 together = threading.Barrier(4)

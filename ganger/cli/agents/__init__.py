@@ -1,1 +1,4 @@
-"""`ganger mcp`: the answers of the commands as tools for agents. Only this folder imports the MCP SDK."""
+"""`ganger mcp`: the answers of the commands as tools for agents. Only this folder imports the MCP SDK.
+
+Start with `tools.py`.
+"""

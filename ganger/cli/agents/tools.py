@@ -1,7 +1,12 @@
-"""The tools. Each asks what a command asks, and picks from the answer. Agents read their docstrings."""
+"""The tools. Each asks what a command asks, picks from the answer, and makes the result fit into a limit of
+bytes. Agents read their docstrings.
+"""
 
+import json
+from bisect import bisect_left
 from collections import Counter
-from typing import Annotated, Any, Final
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Annotated, Any, Final, NamedTuple, TypeAlias
 
 from mcp.types import CallToolResult, TextContent
 from msgspec import to_builtins
@@ -9,20 +14,32 @@ from msgspec.structs import replace
 from pydantic import Field
 
 from ganger.cli.agents import results
-from ganger.cli.agents.names import is_among, jobs_called, queues_called
-from ganger.cli.agents.size_limit import NextPage, as_text, fitted
 from ganger.cli.agents.source import OpenQuestion, ServedSource
 from ganger.cli.agents.views import history_step, pending_job, queue_view, whatif_view, why_view
 from ganger.cli.console import out_of_date
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import PastedText, read_manifests
 from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
-from ganger.cli.source.job_names import hint_of_others, naming
-from ganger.cli.targets import AskedName, AskedPeriod, parse_named
+from ganger.cli.source.choose import Questions
+from ganger.cli.source.job_names import hint_of_others, naming, nearest
+from ganger.cli.targets import AskedName, AskedPeriod, parse_named, split_name
+from ganger.domain.errors import NotFound
 from ganger.report.summary import summary_of
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
+from ganger.tables.unsafe_characters import escaped
 from ganger.whatif.deleted_jobs import kind_to_delete
 from ganger.whatif.unknown_kinds import is_kept_whole
+from ganger.why.quota.listing import QuotaListing
+from ganger.why.quota.tree import part_of
+from ganger.why.waiting.overview_items import UnstartedJob
+
+Answer: TypeAlias = dict[str, Any]
+NextPage: TypeAlias = Callable[[list[Answer]], str]
+"""The argument with which a tool goes on after these `items`; empty if no others follow."""
+
+_FEW: Final = 3
+_WHOLE_OR_NONE: Final = ("commands", "flavors", "counts")
+"""A part of these would be wrong."""
 
 MOST_KB: Final = 8
 _BYTES_PER_KB: Final = 900
@@ -46,6 +63,84 @@ At = Annotated[
 ]
 Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
 MostKb = Annotated[int, Field(ge=MOST_KB, le=512, description="The size limit of the answer, in kB.")]
+
+
+class _InnerLimits(NamedTuple):
+    """For each list within an entry, for each text, and for what is kept whole or not at all."""
+
+    entries: int
+    text_bytes: int
+    whole_bytes: int
+
+
+_STEPS: Final = (_InnerLimits(8, 1000, 1500), _InnerLimits(3, 400, 600), _InnerLimits(1, 120, 0))
+
+
+def as_text(value: object) -> str:
+    return escaped(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
+
+
+def fitted(answer: Answer, most_bytes: int, next_page: NextPage = lambda _: "") -> Answer:
+    """`answer` with as many entries of each list as fit. The entries are cut further until a few do."""
+    if _size(whole := _with_more(answer, Counter(), next_page)) <= most_bytes:
+        return whole
+    sizes = range(1, max(len(each) for each in (*answer.values(), [0]) if isinstance(each, list)) + 1)
+
+    def shortened(entries: int, inner: _InnerLimits) -> Answer:
+        cutter = _Cutter(inner)
+        return _with_more(cutter.record(answer, entries), cutter.left_out, next_page)
+
+    def most_entries(inner: _InnerLimits) -> int:
+        return bisect_left(sizes, True, key=lambda entries: _size(shortened(entries, inner)) > most_bytes)
+
+    inner = next((each for each in _STEPS if most_entries(each) >= min(len(sizes), _FEW)), _STEPS[-1])
+    return shortened(max(most_entries(inner), 1), inner)
+
+
+def _size(value: object) -> int:
+    return len(as_text(value).encode())
+
+
+def _with_more(answer: Answer, left_out: Counter[str], next_page: NextPage) -> Answer:
+    sentences = []
+    if left_out:
+        parts = ", ".join(f"{count} {what}" for what, count in left_out.items())
+        sentences.append(f"Left out: {parts}. A larger max_kb gives more.")
+    if argument := next_page(answer.get("items", [])):
+        sentences.append(f"For the next items, ask again with {argument}.")
+    return {**answer, "more": " ".join(sentences)} if sentences else answer
+
+
+class _Cutter:
+    """Copies values within `limits`, and counts by field what is `left_out`."""
+
+    def __init__(self, limits: _InnerLimits) -> None:
+        self.left_out: Counter[str] = Counter()
+        self._limits = limits
+
+    def record(self, fields: Answer, entries: int) -> Answer:
+        kept = {}
+        for name, value in fields.items():
+            if name not in _WHOLE_OR_NONE:
+                kept[name] = self._value(name, value, entries)
+            elif _size(value) <= self._limits.whole_bytes:
+                kept[name] = value
+            else:
+                self.left_out[f"of `{name}`"] += len(value)
+        return kept
+
+    def _value(self, name: str, value: Any, entries: int) -> Any:
+        if isinstance(value, dict):
+            return self.record(value, self._limits.entries)
+        if isinstance(value, list):
+            if len(value) > entries and name != "items":  # those are on the next page
+                self.left_out[f"of `{name}`"] += len(value) - entries
+            return [self._value(name, each, self._limits.entries) for each in value[:entries]]
+        if not isinstance(value, str) or (size := _size(value)) <= self._limits.text_bytes:
+            return value
+        length = len(value) * self._limits.text_bytes // size
+        self.left_out[f"characters of `{name}`"] += len(value) - length
+        return f"{value[:length]}…"
 
 
 class Tools:
@@ -80,7 +175,7 @@ class Tools:
         with self._source.asked() as asked:
             found = asked.questions.overview(namespace or None, at=at)
             jobs = (
-                jobs_called(asked.questions, self._target(name, namespace), at, found.items)
+                _jobs_called(asked.questions, self._target(name, namespace), at, found.items)
                 if name
                 else found.items
             )
@@ -138,7 +233,7 @@ class Tools:
         """
         with self._source.asked() as asked:
             found = asked.questions.quota(at=at, queue=None)
-        found = queues_called(found, name, namespace)
+        found = _queues_called(found, name, namespace)
         fields = {
             "notes": [*out_of_date(found.not_watched), *found.notes],
             "total": len(found.queues),
@@ -174,7 +269,7 @@ class Tools:
                 if manifests
                 else None
             )
-            if name and not is_among(target, pasted or ()):
+            if name and not _is_among(target, pasted or ()):
                 with naming(asked.questions, target, at) as found_as:
                     about, _ = asked.questions.why(found_as, at=at, level=0, deadline=0)
             home = (about and about.object.namespace) or target.namespace
@@ -235,3 +330,36 @@ def _reply(
 
 def _after(offset: int, total: int) -> NextPage:
     return lambda items: f"offset={offset + len(items)}" if offset + len(items) < total else ""
+
+
+def _jobs_called(
+    questions: Questions, target: AskedName, at: str | None, jobs: Sequence[UnstartedJob]
+) -> list[UnstartedJob]:
+    """Those of `jobs` with `target` in their name, or else the one that it means. Raises as `naming`."""
+    text = "/".join(target.words).lower()
+    if found := [each for each in jobs if text in f"{each.job.kind.lower()}/{each.job.name}"]:
+        return found
+    with naming(questions, target, at) as named:
+        told, _ = questions.why(named, at=at, level=0, deadline=0)
+    return [each for each in jobs if each.job == told.job or each.object == told.object]
+
+
+def _queues_called(listing: QuotaListing, name: str | None, namespace: str | None) -> QuotaListing:
+    """The queues around the one with `name`, of those that `namespace` uses. Raises CannotDo."""
+    if namespace:
+        own = f"Namespace/{namespace}"
+        listing = part_of(
+            listing, sees=lambda subject: subject == own or not subject.startswith("Namespace/")
+        )
+    try:
+        return part_of(listing, queue=name or None)
+    except NotFound as error:
+        others = nearest(name or "", [each.name for each in listing.queues])
+        hints = [f"There are: {others}"] if others else listing.notes
+        raise CannotDo(". ".join((str(error), *hints))) from error
+
+
+def _is_among(target: AskedName, manifests: Iterable[Mapping[str, Any]]) -> bool:
+    """Whether one of `manifests` has the name of `target`."""
+    name, metadata = split_name(target.words).name, (each.get("metadata") for each in manifests)
+    return any(isinstance(each, dict) and each.get("name") == name for each in metadata)

@@ -100,9 +100,8 @@ def follow_cluster(
         if metrics_port is None and options.is_given(f"metrics_{option}"):
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")
     with Ending() as ending, notes_from("ganger.recorder"):
-        from ganger.cli.memory_arenas import use_one_arena
         from ganger.cli.open_cluster import open_for_writing
-        from ganger.cli.recording import monitored, prepared_server, recording, serve_until
+        from ganger.cli.recording import monitored, prepared_server, recording, serve_until, use_one_arena
         from ganger.replay.exporting.retention import retaining
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.opening import find_access

@@ -8,10 +8,9 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.archives import first_line_of
+from ganger.cli.archives import check_empty, first_line_of, import_exported, whole_cluster_or_none
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.exported_logs import check_empty, import_exported, whole_cluster_or_none
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.options import STANDARD, server_option
 from ganger.cli.settings import Settings, pass_settings

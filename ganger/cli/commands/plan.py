@@ -1,5 +1,6 @@
 """`ganger plan`."""
 
+import re
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from dataclasses import replace
@@ -14,10 +15,10 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, note, print_json, print_text, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import MomentText, moment_of
-from ganger.cli.plan_options import Factor, NodeText
 from ganger.cli.policies import config_in_file, config_of_policy
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
+from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import WITH_DAYS, nanoseconds_in
 
 if TYPE_CHECKING:
@@ -25,6 +26,48 @@ if TYPE_CHECKING:
     from ganger.plan.goal import Goal
     from ganger.plan.load import Load
     from ganger.plan.plan import Plan, RunName, Unchanged
+
+_RESOURCES = {"gpu": "nvidia.com/gpu", "cpu": "cpu", "memory": "memory"}
+_LEAST_MEMORY = 1 << 20
+_MOST = {"gpu": 10**6, "cpu": 10**6, "memory": 1 << 50}
+
+
+class NodeText(click.ParamType):
+    """What a node has, as quantities by resource."""
+
+    name = "gpu=N,cpu=N,memory=SIZE"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> dict[str, str]:
+        has: dict[str, str] = {}
+        for part in value.split(","):
+            name, _, text = (each.strip() for each in part.partition("="))
+            if name not in _RESOURCES or _RESOURCES[name] in has:
+                self.fail(
+                    f"{part!r} must be gpu, cpu or memory, each once, as in gpu=8,cpu=96,memory=1Ti",
+                    param,
+                    ctx,
+                )
+            try:
+                amount = parse_quantity(text)
+            except ValueError:
+                amount = Fraction(-1)
+            if not 0 <= amount <= _MOST[name] or (name == "gpu" and amount.denominator > 1):
+                self.fail(f"{part!r} must have an amount as in gpu=8,cpu=96,memory=1Ti", param, ctx)
+            if name == "memory" and amount < _LEAST_MEMORY:
+                self.fail(f"{part!r} must have a unit, such as Gi or Ti", param, ctx)
+            has[_RESOURCES[name]] = text
+        return has
+
+
+class Factor(click.ParamType):
+    """A decimal number, kept exact."""
+
+    name = "FACTOR"
+
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> Fraction:
+        if not re.fullmatch(r"\d{0,20}\.?\d{1,20}", str(value)) or not Fraction(value):
+            self.fail(f"{value!r} must be a number above 0, such as 4, 1.3 or 0.5", param, ctx)
+        return Fraction(value)
 
 
 class _GoalText(click.ParamType):

@@ -1,17 +1,57 @@
 """`ganger report`."""
 
+import shlex
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any
+
 import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, note, print_json, print_text
-from ganger.cli.job_tables import PointsToPlan
+from ganger.cli.errors import CannotDo
 from ganger.cli.moments import WindowEdge
 from ganger.cli.open_cluster import may_keep_caches
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import AskedPeriod
 from ganger.cli.text.report import render_report, report_csv
+from ganger.domain.errors import GangerError
 from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
+
+
+class PointsToPlan(click.Command):
+    """A command whose error names `ganger plan` if it was given a log of sacct or a table of jobs.
+
+    It looks at the files of `-f`, or at extra arguments, only after it has failed.
+    """
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        try:
+            return super().parse_args(ctx, list(args))  # click empties the list
+        except click.UsageError as error:
+            words = (each for each in args if not each.startswith("-"))
+            _refuse_tables((Path(each) for each in words if each in error.message), ctx)
+            raise
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except GangerError:
+            _refuse_tables(ctx.params["sources"], ctx)
+            raise
+
+
+def _refuse_tables(paths: Iterable[Path], context: click.Context) -> None:
+    from ganger.simulate.traces import kind_of_trace  # slow to import
+
+    for path in paths:
+        if kind := kind_of_trace(path):
+            nodes = "" if (path / "nodes.csv").exists() else " --node gpu=8,cpu=96,memory=1Ti --nodes N"
+            command = f"ganger plan {shlex.quote(str(path))}{nodes} --by namespace"
+            raise CannotDo(
+                f"{path} is {kind}, which {context.info_name} does not read: for its waits, run `{command}`"
+            )
 
 
 class _Grouping(click.Choice[str]):

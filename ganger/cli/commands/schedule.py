@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from ganger.cli import options
-from ganger.cli.commands.running.following import follow_cluster, following_options
+from ganger.cli.commands.following import follow_cluster, following_options
 from ganger.cli.errors import CannotDo
 from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings

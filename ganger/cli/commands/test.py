@@ -1,6 +1,7 @@
 """`ganger test`."""
 
-from collections.abc import Sequence
+import re
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -8,8 +9,72 @@ import click
 
 from ganger.cli.console import progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.keywords import Test, parse_keywords
-from ganger.simulate.scenarios import Report, Scenario
+from ganger.simulate.scenarios import Report, Scenario, find_scenarios, run_scenario
+
+Test = Callable[[str], bool]
+
+_TOKEN = re.compile(r"\s*([()]|[^\s()]+)")
+
+
+def parse_keywords(text: str) -> Test:
+    """Parse `-k` as pytest does: words that a name contains, joined by and, or, not.
+
+    The result tests lower-case names. Raises ValueError for a malformed expression.
+    """
+    tokens = _Tokens(text)
+    test = _any(tokens)
+    if tokens.next is not None:
+        raise ValueError(f"{text!r} is not valid from {tokens.next!r} on")
+    return test
+
+
+class _Tokens:
+    """The words of an expression; `next` is None at the end."""
+
+    def __init__(self, text: str) -> None:
+        self._tokens: Iterator[str] = iter(_TOKEN.findall(text))
+        self._text = text
+        self.next = next(self._tokens, None)
+
+    def take(self) -> str:
+        taken = self.next
+        if taken is None:
+            raise ValueError(f"{self._text!r} is incomplete")
+        self.next = next(self._tokens, None)
+        return taken
+
+    def take_if(self, token: str) -> bool:
+        if self.next != token:
+            return False
+        self.take()
+        return True
+
+
+def _any(tokens: _Tokens) -> Test:
+    tests = [_all(tokens)]
+    while tokens.take_if("or"):
+        tests.append(_all(tokens))
+    return lambda name: any(test(name) for test in tests)
+
+
+def _all(tokens: _Tokens) -> Test:
+    tests = [_one(tokens)]
+    while tokens.take_if("and"):
+        tests.append(_one(tokens))
+    return lambda name: all(test(name) for test in tests)
+
+
+def _one(tokens: _Tokens) -> Test:
+    if tokens.take_if("not"):
+        test = _one(tokens)
+        return lambda name: not test(name)
+    if tokens.take_if("("):
+        test = _any(tokens)
+        if not tokens.take_if(")"):
+            raise ValueError("a parenthesis is not closed")
+        return test
+    word = tokens.take().lower()
+    return lambda name: word in name
 
 
 def _parse_keywords(context: click.Context, parameter: click.Parameter, text: str | None) -> Test:
@@ -36,9 +101,6 @@ def command(paths: tuple[Path, ...], wanted: Test, verbose: bool, junit: Path | 
     Each scenario runs in its own cluster and in virtual time. The store does not change.
     Exit code 0: all passed; 1: some failed.
     """
-    from ganger.cli.junit import write_junit
-    from ganger.simulate.scenarios import find_scenarios
-
     found = list(find_scenarios(paths))
     scenarios = [scenario for scenario in found if wanted(_searched(scenario))]
     if not scenarios:
@@ -52,7 +114,6 @@ def command(paths: tuple[Path, ...], wanted: Test, verbose: bool, junit: Path | 
 
 
 def _run(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Report]:
-    from ganger.simulate.scenarios import run_scenario
     from ganger.store.engine import open_store
 
     reports = []
@@ -80,3 +141,37 @@ def _print_report(report: Report, *, verbose: bool) -> None:
 
 def _searched(scenario: Scenario) -> str:
     return " ".join((str(scenario.path), scenario.name, *scenario.features)).lower()
+
+
+def write_junit(path: Path, reports: Sequence[Report]) -> None:
+    """Write `reports` to `path` as one test suite of JUnit, which CI systems show."""
+    from xml.etree import ElementTree
+
+    from ganger.cli.whole_files import whole_or_not_at_all
+
+    suite = ElementTree.Element(
+        "testsuite",
+        name="ganger",
+        tests=str(len(reports)),
+        failures=str(sum(not report.passed for report in reports)),
+        errors="0",
+        skipped="0",
+        time=f"{sum(report.seconds for report in reports):.3f}",
+    )
+    for report in reports:
+        scenario = report.scenario
+        case = ElementTree.SubElement(
+            suite,
+            "testcase",
+            classname=".".join(scenario.path.with_suffix("").parts),
+            name=scenario.name,
+            time=f"{report.seconds:.3f}",
+        )
+        if not report.passed:
+            failure = ElementTree.SubElement(case, "failure", message=report.faults[0])
+            failure.text = "\n".join(report.faults)
+    suites = ElementTree.Element("testsuites")
+    suites.append(suite)
+    ElementTree.indent(suites)
+    with whole_or_not_at_all(path) as part:
+        ElementTree.ElementTree(suites).write(part, encoding="utf-8", xml_declaration=True)

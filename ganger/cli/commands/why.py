@@ -9,10 +9,9 @@ import click
 from ganger.cli import options
 from ganger.cli.console import current_screen, note, out_of_date, print_data, print_text
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.asked_kinds import read_for
 from ganger.cli.source.choose import open_questions
-from ganger.cli.source.kubectl_flags import RequestTimeout
-from ganger.cli.targets import AskedName, split_name
+from ganger.cli.source.store_options import RequestTimeout
+from ganger.cli.targets import AskedName, read_for, split_name
 from ganger.why.answer.explanation import LEVELS, Explanation, at_level
 
 

@@ -8,16 +8,16 @@ import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from http import HTTPStatus
-from typing import Any, TypeVar
-from urllib.parse import quote, urlencode
+from typing import Any, Final, TypeVar
+from urllib.parse import SplitResult, quote, urlencode
 
 import msgspec
 from urllib3 import BaseHTTPResponse
 
+from ganger.cli.console import warn
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.open_cluster import check_cluster_name
 from ganger.cli.settings import DEFAULT_CLUSTER
-from ganger.cli.source.server_credentials import CA_FILE, TOKEN, token_headers, trusted_authority
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
@@ -31,7 +31,7 @@ from ganger.history.timeline import Timeline
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
-from ganger.sources.http_client.urls import parse_url
+from ganger.sources.http_client.urls import is_this_machine, parse_url
 from ganger.store.chain import StoredEvent
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
@@ -53,6 +53,10 @@ _WARNING = re.compile(r'\d{3} \S+ "((?:[^"\\]|\\.)*)"')
 Body = TypeVar("Body")
 Query = Mapping[str, str | Sequence[str] | None]
 
+# The token is not an option, since other users of a machine can read a command line.
+TOKEN: Final = "GANGER_TOKEN"
+CA_FILE: Final = "GANGER_CA_FILE"
+
 
 class Client:
     """Sends requests for `cluster` to the server at `url`, and collects the `warnings` of its answers."""
@@ -67,8 +71,8 @@ class Client:
             path += f"/clusters/{quote(cluster, safe='')}"
         server = server._replace(path=path)
         self.who = f"the server {shown(server.geturl())}"
-        self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=trusted_authority)
-        self._token = token_headers(server)
+        self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=_trusted_authority)
+        self._token = _token_headers(server)
         self.warnings: list[str] = []
 
     def read(self, path: str, kind: type[Body], **query: str | None) -> Body:
@@ -378,3 +382,22 @@ def _refusal(response: BaseHTTPResponse, content: bytes) -> FromServer:
         return FromServer(status["reason"], status["message"] + hint)
     except (ValueError, KeyError, TypeError):
         return FromServer(response.reason or "", f"the answer was {response.status} {response.reason}")
+
+
+def _token_headers(server: SplitResult) -> list[tuple[str, str]]:
+    """The header with the user's token, if there is one. Warns if others could read it. Raises CannotDo."""
+    token = os.environ.get(TOKEN, "").strip()
+    if not (token.isascii() and token.isprintable()):
+        raise CannotDo(f"{TOKEN}: must be one line of ASCII")
+    if token and server.scheme == "http" and not is_this_machine(server.hostname or ""):
+        warn(f"{TOKEN} goes to {shown(server.geturl())} without TLS, so others can read it: use https://")
+    return [("Authorization", f"Bearer {token}")] if token else []
+
+
+def _trusted_authority() -> ssl.SSLContext:
+    """TLS that trusts the user's file, or else the authorities of this machine. Raises CannotDo."""
+    file = os.environ.get(CA_FILE)
+    try:
+        return ssl.create_default_context(cafile=file or None)
+    except OSError as error:
+        raise CannotDo(f"{CA_FILE}: {file}: must be a certificate in PEM: {error.strerror}") from error

@@ -1,1 +1,1 @@
-"""The texts that commands print: one module for each view."""
+"""The texts that commands print: one module for each view. Start with `lines.py`, which builds them."""

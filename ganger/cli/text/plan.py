@@ -9,7 +9,6 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
-from ganger.cli.text.plan_changes import change_lines, nodes_of, queues_of
 from ganger.cli.text.tables import add_listing, filled
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.times import SECOND, go_duration
@@ -17,6 +16,7 @@ from ganger.domain.kube.wording import number_of, so_many
 from ganger.plan.goal import Goal
 from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import Plan, Recorded, RunName, name_of
+from ganger.plan.queues.files import RECORDED
 from ganger.plan.run import Run
 from ganger.plan.verdict import Enough
 from ganger.plan.waits import GroupWaits
@@ -24,6 +24,10 @@ from ganger.plan.waits import GroupWaits
 _WAITS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
 _SPARE: Final = ("GPU-WEIGHTED", "PREEMPTIONS", "JOBS", "GPU USE", "LONGEST", "P95", "MEAN")
 _HEADER_OF_FIGURE: Final = {"mean": "MEAN", "p95": "P95", "max": "LONGEST"}
+
+_SHOWN: Final = 3
+_SAME_SHARE: Final = 0.05
+"""A mean wait that changes by less than this part of it, or by less than a second, counts as the same."""
 
 
 def render_plan(
@@ -65,7 +69,7 @@ def render_plan(
         *_reservations(plan.enough, has_queues=has_queues),
     ]
     if first is not None and goal is None and (has_queues or by):
-        lines += change_lines(first, runs, by or "queue")
+        lines += _change_lines(first, runs, by or "queue")
     if any(each.found is None and each.queues for each in plan.enough):
         lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
     lines += _without_nodes(runs, goal)
@@ -102,7 +106,7 @@ def _reservations(answers: Sequence[Enough], *, has_queues: bool) -> Iterator[st
 
 
 def _under(one: Run | Enough, *, has_queues: bool) -> str:
-    return f"{one.policy} and {queues_of(one.queues)}" if has_queues else one.policy
+    return f"{one.policy} and {_queues_of(one.queues)}" if has_queues else one.policy
 
 
 def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
@@ -111,7 +115,7 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
     for run in found[-1:]:
         pods, where = run.pod_waits, f"Under {run.policy} with {nodes_of(run, 'node')}"
-        where += f" and {queues_of(run.queues)}" if run.queues else ""
+        where += f" and {_queues_of(run.queues)}" if run.queues else ""
         if pods.stranded:
             jobs = so_many(pods.stranded, "job")
             yield f"{where}, Pods of {jobs} that had started are left without a node, such as {pods.job}."
@@ -239,3 +243,60 @@ def _error(recorded: Recorded, run: Run, by: str | None) -> str:
     never = f", never started by {more:+}" if more else ""
     rows = "rows" if by is None else "rows for all jobs"
     return f"The first two {rows} differ by the error of the model: {', '.join(errors)}{never}."
+
+
+def _change_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
+    """A line for each of the other `runs`. Which jobs start counts before how long they wait."""
+    if not (others := [run for run in runs if run is not baseline]):
+        return
+    yield f"The mean wait by {by}, compared with {' and '.join(_differences(baseline, others))}:"
+    for run in others:
+        changes = [_change(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)]
+        gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
+        lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
+        said = f"{_some(gain, 'gain', by)}; {_some(lose, 'lose', by)}"
+        if not (gain or lose):
+            said = f"every {by} waits about as long as before"
+        if (more := _jobs_without_nodes(run) - _jobs_without_nodes(baseline)) > 0:
+            said += f". That is no improvement: {so_many(more, 'more job')} cannot run"
+        yield f"  With {' and '.join(_differences(run, [baseline]))}, {said}."
+
+
+def _queues_of(name: str | None) -> str:
+    return "no queues" if name is None else "the recorded queues" if name == RECORDED else name
+
+
+def nodes_of(run: Run, noun: str | None = None) -> str:
+    """`3`, or `up to 3` if they came and went."""
+    count = str(run.nodes) if noun is None else so_many(run.nodes, noun)
+    return f"up to {count}" if run.nodes_as_recorded else count
+
+
+def _differences(run: Run, others: Sequence[Run]) -> list[str]:
+    def words(one: Run) -> tuple[str, ...]:
+        return f"policy {one.policy}", _queues_of(one.queues), nodes_of(one, "node")
+
+    return [own for own, *theirs in zip(*map(words, (run, *others)), strict=True) if set(theirs) != {own}]
+
+
+def _change(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
+    """How much worse off the group is, and that in words."""
+    name = f"size {new.name}" if by == "size" else new.name
+    if more := new.never_started - old.never_started:
+        jobs = so_many(abs(more), "fewer job" if more > 0 else "more job")
+        return (more, 0), f"{name} ({jobs} {number_of(abs(more), 'starts', 'start')})"
+    was, now = old.wait_seconds.mean, new.wait_seconds.mean
+    before, after = duration_of_seconds(was), duration_of_seconds(now)
+    is_same = abs(now - was) < max(was * _SAME_SHARE, 1) or before == after
+    return (0, 0 if is_same else now - was), f"{name} ({before} to {after})"
+
+
+def _some(groups: list[str], verb: str, by: str) -> str:
+    if len(groups) > _SHOWN:
+        groups = [*groups[:_SHOWN], f"{len(groups) - _SHOWN} more"]
+    *first, last = groups or [f"no {by}"]
+    return f"{', '.join(first)} and {last} {verb}" if first else f"{last} {verb}s"
+
+
+def _jobs_without_nodes(run: Run) -> int:
+    return run.never_started + run.pod_waits.stranded

@@ -1,7 +1,10 @@
 """The effects of a change as text: the affected jobs, without and with the change."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
+from operator import itemgetter
+from typing import Final
 
 from msgspec.structs import replace
 from rich.text import Text
@@ -9,9 +12,10 @@ from rich.text import Text
 from ganger.advising.unread_kinds import how_to_read
 from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, listed
-from ganger.cli.text.submitted_jobs import add_submitted, verdict_of_all
+from ganger.cli.text.short_answer import remedy_lines
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import VerdictKind
+from ganger.domain.findings.finding import Effect
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
@@ -26,6 +30,7 @@ from ganger.whatif.start_gate import about_others, admission_of
 from ganger.whatif.still_waiting import HeldOutcome
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
+from ganger.why.answer.headline import caveat_of, distinct_remedies
 
 NO_JOB = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 
@@ -39,6 +44,8 @@ _EFFECTS = {
     "unknown": ("may be affected", "may be affected"),
 }
 
+_MOST_REMEDIES: Final = 3
+
 
 def render_whatif(
     whole: WhatIf, *, all_waiting: bool = False, needs_job: bool = False, screen: Screen = PIPE
@@ -51,10 +58,10 @@ def render_whatif(
     if needs_job and not whole.submitted:
         page.line(NO_JOB)
     if len(whole.submitted) > 1:
-        page.line(verdict_of_all(whole.submitted))
+        page.line(_verdict_of_all(whole.submitted))
     for job in whole.submitted:
         page.gap()
-        add_submitted(page, job, _facts(job, whole))
+        _add_submitted(page, job, _facts(job, whole))
     page.gap()
     if effects := _effects_on_others(found):
         page.line(effects)
@@ -338,7 +345,7 @@ def _held(gang: HeldOutcome) -> str:
 
 def summary_of(found: WhatIf) -> str:
     """The answer in one line."""
-    verdict = verdict_of_all(found.submitted) if found.submitted else ""
+    verdict = _verdict_of_all(found.submitted) if found.submitted else ""
     return ". ".join(filter(None, (verdict, _effects_on_others(about_others(found)))))
 
 
@@ -375,3 +382,47 @@ def _effects(jobs: Sequence[JobDifference]) -> str:
         if counts[each]
     ]
     return f": {', '.join(told)}" if told else ""
+
+
+def _verdict_of_all(jobs: Sequence[SubmittedJob]) -> str:
+    """The first line of the answer. There is at least one job."""
+    if len(jobs) == 1:
+        return _verdict(jobs[0])
+    whole = f"of {len(jobs)} submitted jobs"
+    if stopped := sum(job.starts is False for job in jobs):
+        return f"{stopped} {whole} would not start"
+    if unknown := sum(job.starts is None for job in jobs):
+        return f"Cannot tell whether {unknown} {whole} would start"
+    return f"All {len(jobs)} submitted jobs would start"
+
+
+def _add_submitted(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str, Cell]]) -> None:
+    """Add the verdict of `job`, its causes, further `facts` with their labels, and its remedies."""
+    page.line(_verdict(job), hang=4)
+    causes = [each for each in job.findings if each.status is not Effect.UNKNOWN]
+    rows: list[tuple[str, Cell]] = [("Because", clause) for each in causes[:1] for clause in each.clauses]
+    rows += [("After that", line) for each in causes[1:] for line in (each.summary, *each.clauses)]
+    rows += facts
+    rows += [("Warning", sentence) for sentence in job.warnings]
+    rows += [("Assumed", sentence) for sentence in job.assumed]
+    rows += [("Cannot tell", each.summary) for each in job.findings if each.status is Effect.UNKNOWN]
+    remedies = distinct_remedies(job.would_help)
+    shown = [each for each in remedies if each.level == 1][:_MOST_REMEDIES]
+    rows += [("Would help", line) for each in shown for line in remedy_lines(each, page.fact_width)]
+    if job.would_help_cut_off:
+        rows.append(("Would help", f"the search{' for more' if remedies else ''} reached its limit"))
+    rows += [("Note", note) for note in filter(None, [caveat_of(shown)])]
+    if len(remedies) > len(shown):
+        rows.append(("More", f"-o json has all {len(remedies)} changes that would help"))
+    for label, lines in groupby(rows, itemgetter(0)):
+        for index, (_, line) in enumerate(lines):
+            page.labelled("" if index else label, line)
+
+
+def _verdict(job: SubmittedJob) -> str:
+    title = f"{job.kind} {job.namespace}/{job.name}"
+    if job.starts is None:
+        return f"Cannot tell whether {title} would start: {job.not_judged}"
+    if job.starts:
+        return f"{title} would start"
+    return f"{title} would not start{f': {job.cause}' if job.cause else ''}"

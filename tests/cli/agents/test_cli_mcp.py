@@ -12,7 +12,7 @@ from contextlib import closing
 import pytest
 import yaml
 
-from ganger.cli.agents.size_limit import as_text, fitted
+from ganger.cli.agents.tools import as_text, fitted
 from ganger.cli.source.kept_open import LIST_KEPT_S
 from ganger.domain.kube.kinds import NODE
 from support.api_servers.changing_api_server import ChangingApiServer
