@@ -15,7 +15,7 @@ from click.shell_completion import CompletionItem
 
 from ganger.cli.errors import FromServer, about_file, in_lower_case
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
-from ganger.cli.source.store_options import (
+from ganger.cli.source.flags import (
     is_only_of_plugin,
     with_kubectl_flags,
     with_store_options,

@@ -12,7 +12,7 @@ from ganger.cli.errors import FromServer
 from ganger.cli.files import Manifests, naming_the_place, read_configuration
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.store_options import after_store_options
+from ganger.cli.source.flags import after_store_options
 from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
 
 

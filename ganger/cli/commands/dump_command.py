@@ -9,7 +9,7 @@ import click
 from ganger.cli import options
 from ganger.cli.console import note
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.store_options import flags_of
+from ganger.cli.source.flags import flags_of
 from ganger.domain.kube.kinds import Kind
 from ganger.sources.api_server.overrides import Overrides
 

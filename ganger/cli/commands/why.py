@@ -10,7 +10,7 @@ from ganger.cli import options
 from ganger.cli.console import current_screen, note, out_of_date, print_data, print_text
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.source.store_options import RequestTimeout
+from ganger.cli.source.flags import RequestTimeout
 from ganger.cli.targets import AskedName, read_for, split_name
 from ganger.why.answer.explanation import LEVELS, Explanation, at_level
 
