@@ -8,9 +8,14 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.ages import age
 from ganger.domain.kube.resources import CPU, MEMORY, PODS, amounts_of, quantity_of
-from ganger.tables import status_words as claim_words
 from ganger.tables.status_words import (
     Shown,
+    access_modes,
+    allocated_devices,
+    claim_of,
+    claim_state,
+    class_name,
+    class_of,
     conditions,
     first_seen,
     group_of,
@@ -24,6 +29,8 @@ from ganger.tables.status_words import (
     taints_of,
     target_of,
     text_of,
+    token_audiences,
+    volume_phase,
 )
 from ganger.tables.table_facts import Facts, GroupFacts
 
@@ -139,10 +146,10 @@ _QUEUED = (
     _column("Parent", _field("spec", "parentCompositePodGroupName"), wide=True),
 )
 _CLASSES = (
-    _column("StorageClass", lambda shown, _: claim_words.class_of(shown)),
+    _column("StorageClass", lambda shown, _: class_of(shown)),
     _column("VolumeAttributesClass", _field("spec", "volumeAttributesClassName", otherwise="<unset>")),
 )
-_VOLUME_PHASE = _column("Status", lambda shown, _: claim_words.volume_phase(shown))
+_VOLUME_PHASE = _column("Status", lambda shown, _: volume_phase(shown))
 _VOLUME_MODE = _column("VolumeMode", _field("spec", "volumeMode", otherwise="<unset>"), wide=True)
 _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
     "Pod": (
@@ -195,10 +202,10 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
     "PersistentVolume": (
         _NAME,
         _column("Capacity", _field("spec", "capacity", "storage")),
-        _column("Access Modes", lambda shown, _: claim_words.access_modes(shown.get("spec", {}))),
+        _column("Access Modes", lambda shown, _: access_modes(shown.get("spec", {}))),
         _column("Reclaim Policy", _field("spec", "persistentVolumeReclaimPolicy")),
         _VOLUME_PHASE,
-        _column("Claim", lambda shown, _: claim_words.claim_of(shown)),
+        _column("Claim", lambda shown, _: claim_of(shown)),
         *_CLASSES,
         _column("Reason", _field("status", "reason")),
         _AGE,
@@ -209,13 +216,13 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
         _VOLUME_PHASE,
         _column("Volume", _field("spec", "volumeName")),
         _column("Capacity", _field("status", "capacity", "storage")),
-        _column("Access Modes", lambda shown, _: claim_words.access_modes(shown.get("status", {}))),
+        _column("Access Modes", lambda shown, _: access_modes(shown.get("status", {}))),
         *_CLASSES,
         _AGE,
         _VOLUME_MODE,
     ),
     "StorageClass": (
-        _column("Name", lambda shown, _: claim_words.class_name(shown)),
+        _column("Name", lambda shown, _: class_name(shown)),
         _column("Provisioner", _field("provisioner")),
         _column("ReclaimPolicy", _field("reclaimPolicy", otherwise="Delete")),
         _column("VolumeBindingMode", _field("volumeBindingMode", otherwise="Immediate")),
@@ -227,7 +234,7 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
         _column("AttachRequired", _field("spec", "attachRequired", otherwise="true")),
         _column("PodInfoOnMount", _field("spec", "podInfoOnMount", otherwise="false")),
         _column("StorageCapacity", _field("spec", "storageCapacity", otherwise="false")),
-        _column("TokenRequests", lambda shown, _: claim_words.token_audiences(shown)),
+        _column("TokenRequests", lambda shown, _: token_audiences(shown)),
         _column("RequiresRepublish", _field("spec", "requiresRepublish", otherwise="false")),
         _column("Modes", lambda shown, _: ",".join(shown.get("spec", {}).get("volumeLifecycleModes", ()))),
         _AGE,
@@ -265,9 +272,9 @@ _COLUMNS: Final[Mapping[str, Sequence[tuple[Header, Cell]]]] = {
     "ResourceClaimTemplate": (_NAME, _AGE),
     "ResourceClaim": (
         _NAME,
-        _column("State", lambda shown, _: claim_words.claim_state(shown)),
+        _column("State", lambda shown, _: claim_state(shown)),
         _AGE,
-        _column("Devices", lambda shown, _: claim_words.allocated_devices(shown), wide=True),
+        _column("Devices", lambda shown, _: allocated_devices(shown), wide=True),
     ),
     "Event": (
         _column("Last Seen", lambda shown, facts: last_seen(shown, facts.now)),

@@ -111,7 +111,13 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     for numbers in (range(10, 12), range(12, 17)):
         for number in numbers:
             run_job(world, metrics, number)
-        roots = world._writer, world._actuators, metrics, makers._KNOWN[world.state], reading._TRANSLATED
+        roots = (
+            world._writer,
+            world._actuators,
+            metrics,
+            makers.Makers.of(world.cluster).known,
+            reading._TRANSLATED,
+        )
         counts.append(reachable(roots, but=(sqlite_store, world.server, world.cluster.log)))
     assert {kind: more for kind, more in (counts[1] - counts[0]).items() if more >= 5} == {}
     assert len(copies) <= 1

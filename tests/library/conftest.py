@@ -1,0 +1,3 @@
+from tests.cli.conftest import book, folder, ganger
+
+__all__ = ["book", "folder", "ganger"]
