@@ -1,4 +1,4 @@
 """What Pods wait for between the choice of their nodes and their binding.
 
-`../registry.py` lists the checks of this stage in their order.
+`checks/registry.py` lists the checks of this stage in their order.
 """

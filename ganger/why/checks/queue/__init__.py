@@ -1,4 +1,4 @@
 """Whether a queue of Kueue, Volcano or KAI lets a job go on.
 
-`../registry.py` lists the checks of this stage in their order.
+`checks/registry.py` lists the checks of this stage in their order.
 """

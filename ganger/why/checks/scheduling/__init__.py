@@ -1,1 +1,1 @@
-"""Whether the Pods of a job get nodes. `../registry.py` lists the checks of this stage in their order."""
+"""Whether the Pods of a job get nodes. `checks/registry.py` lists the checks of this stage in their order."""
