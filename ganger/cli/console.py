@@ -3,6 +3,7 @@
 import logging
 import os
 import sys
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -228,3 +229,11 @@ def progress(title: str) -> Iterator[Bar]:
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
     with Progress(*columns, console=_console(sys.stderr), transient=True) as shown:
         yield Bar(title, shown)
+
+
+def counted(kinds: Counter[str]) -> str:
+    """`12 Nodes, 98 Pods`."""
+    from ganger.domain.kube.wording import so_many
+
+    ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
+    return ", ".join(so_many(count, kind) for kind, count in ranked)

@@ -11,11 +11,10 @@ from typing import Any, BinaryIO, NamedTuple, overload
 
 from msgspec.structs import replace
 
-from ganger.cli.console import note, warn
+from ganger.cli.console import counted, note, warn
 from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import MOST_VALUES, Document
 from ganger.domain.errors import Refused
-from ganger.domain.kube.wording import so_many
 from ganger.domain.workloads.other_kinds import CHANGE_PODS, is_skipped
 from ganger.sources.saved.reader import read_saved
 from ganger.store.errors import BadArchive
@@ -185,9 +184,3 @@ def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Docume
         for found in file.objects():
             for value in found.manifests():
                 yield Document(value=value, source=file.name, index=found.part.index, line=found.part.line)
-
-
-def counted(kinds: Counter[str]) -> str:
-    """`12 Nodes, 98 Pods`."""
-    ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
-    return ", ".join(so_many(count, kind) for kind, count in ranked)

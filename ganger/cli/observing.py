@@ -9,9 +9,8 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from ganger.cli.archives import first_line_of, kept, name_of
-from ganger.cli.console import Bar, note, progress
+from ganger.cli.console import Bar, counted, note, progress
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import counted
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood

@@ -48,7 +48,7 @@ def command(
     It is for `-f`: a List in JSON, with the cluster's version, the time, and the kinds that were listed or
     refused. It has only the fields that ganger reads: no Secret, ConfigMap, `env` or command line.
     """
-    from ganger.cli.files import counted
+    from ganger.cli.console import counted
     from ganger.cli.whole_files import whole_or_not_at_all
     from ganger.domain.workloads.read_scope import summed_up
     from ganger.sources.api_server.opening import open_cluster
