@@ -17,9 +17,10 @@ import uvloop
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
 from ganger.api.auth.securing import check_exposure, open_policy
-from ganger.api.auth.server_options import ServerOptions, listen, url_of
+from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
 from ganger.api.idle_connections import Connection, Idle
+from ganger.api.listening import listen, url_of
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import add_scheduler
 from ganger.record.progress import RecorderProgress

@@ -1,12 +1,8 @@
-"""Where a server listens, and who may use it: its options, and its socket."""
+"""Where a server listens, and who may use it."""
 
-import socket
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
-
-from ganger.domain.errors import GangerError
 
 KUBERNETES: Final = "kubernetes"
 NO_AUTH: Final = "none"
@@ -31,26 +27,3 @@ class ServerOptions:
     tls_cert: Path | None = None
     tls_key: Path | None = None
     read_only: bool = False
-
-
-class CannotListen(GangerError):
-    """The address is in use, or is not one of this machine."""
-
-
-def listen(host: str, port: int, check: Callable[[str], None] | None = None) -> socket.socket:
-    """A listening socket. `check` gets its IP address first, and may raise. Raises CannotListen."""
-    family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    try:
-        *_, address = socket.getaddrinfo(host or None, port, family, flags=socket.AI_PASSIVE)[0]
-        if check is not None:
-            check(str(address[0]))
-        return socket.create_server(address, family=family, backlog=2048)
-    except OSError as error:
-        raise CannotListen(f"cannot listen on {host}:{port}: {error.strerror}") from error
-
-
-def url_of(listener: socket.socket, *, tls: bool = False) -> str:
-    """Where clients reach `listener`."""
-    address, port = listener.getsockname()[:2]
-    scheme = "https" if tls else "http"
-    return f"{scheme}://[{address}]:{port}" if ":" in address else f"{scheme}://{address}:{port}"

@@ -74,7 +74,7 @@ def monitored(
     if port is None:
         yield
         return
-    from ganger.api.auth.server_options import listen, url_of
+    from ganger.api.listening import listen, url_of
     from ganger.api.monitoring.job_metrics import JobMetrics
     from ganger.api.monitoring.metrics_port import answering, metrics_app
 

@@ -48,7 +48,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         raise click.UsageError("-n is for a running cluster, not for a file or a store")
     if observed is None:
         _check_store(settings)
-    from ganger.api.auth.server_options import url_of
+    from ganger.api.listening import url_of
     from ganger.api.server import open_endpoint, serve, serve_saved
     from ganger.cli.observing import open_observed
     from ganger.cli.recording import recording, serve_until
