@@ -142,7 +142,7 @@ def test_the_table_of_folders_is_that_of_the_import_contracts() -> None:
     layers = {each["id"]: [layer.split(" | ") for layer in each.get("layers", ())] for each in contracts}
     text = (REPO / "docs/architecture.md").read_text().partition("## The folders")[2].partition("\n## ")[0]
     cells = re.findall(r"^\| (`.*?) \|", text, re.MULTILINE)
-    rows = [re.findall(r"(\w+)/`", cell) for cell in cells]
+    rows = [re.findall(r"(\w+)(?:/|\.py)`", cell) for cell in cells]
     assert [*rows, ["errors", "interruption"]] == [*layers["folders"][:-1], *layers["domain-layers"]]
 
 
