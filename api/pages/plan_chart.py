@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from ganger.api.pages.templating import part
 from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
 from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.wording import number_of, so_many
 from ganger.plan.goal import Goal
 from ganger.plan.plan import Plan
 from ganger.plan.run import Run
@@ -111,13 +110,13 @@ def plan_chart(plan: Plan, goal: Goal | None) -> str:
 
 def _verdict(answer: Enough) -> str:
     if answer.doubts:
-        return "the number of nodes is unknown"
+        return answer.sentence
     if answer.nodes is None:
         others = "" if answer.estimate is None else ", since jobs on other nodes miss the goal"
-        return f"no number of nodes is enough{others}"
+        return answer.sentence + others
     alone = answer.for_gpu_jobs_alone
     fewer = "" if alone is None else f" ({alone} if the jobs without GPUs ran on other nodes)"
-    return f"◇ {so_many(answer.nodes, 'node')} {number_of(answer.nodes, 'is', 'are')} enough{fewer}"
+    return f"◇ {answer.sentence}{fewer}"
 
 
 def _panel(figure: str, lines: Sequence[Line], nodes: tuple[int, int], goal: Goal | None) -> Panel:

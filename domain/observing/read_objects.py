@@ -5,17 +5,14 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.errors import CorruptLog
-from ganger.domain.findings.finding import Quoted
 from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.observing.checking import check_read_object
 from ganger.domain.observing.event_slots import EventSlots
 from ganger.domain.observing.journal import Journal
-from ganger.domain.state.read_objects import MOST_BYTES
 from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.kept.kept_objects import KeptMetadata, KeptPod, Reference, Source
+from ganger.domain.workloads.kept.kept_objects import KeptPod, Reference, Source
 from ganger.domain.workloads.kept.observed_manifests import digest_of, indexable, key_in
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.keeping import bounded, picked
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, trouble_in
 from ganger.domain.workloads.reporters.kubelet import HOOK
@@ -124,53 +121,3 @@ class ReadObserver:
             found.append(indexable(f"{kind}/{namespace}{name}"))
             first = self._owners.get(found[-1])
         return tuple(dict.fromkeys(found))
-
-
-# Checks what a log has of an object that is only read.
-
-
-class _AnyRead(msgspec.Struct):
-    metadata: KeptMetadata
-
-
-class _Concerned(msgspec.Struct):
-    kind: str
-    name: str
-    uid: str
-
-
-class _ReadEvent(_AnyRead):
-    about: _Concerned
-
-
-class _StateOfContainer(msgspec.Struct):
-    reason: str = ""
-
-
-class _ReadContainer(msgspec.Struct):
-    state: dict[str, _StateOfContainer] = {}
-
-
-class _Trouble(msgspec.Struct, rename="camel"):
-    container_statuses: list[_ReadContainer] = []
-    init_container_statuses: list[_ReadContainer] = []
-    reason: str = ""
-
-
-class _ReadStatus(_AnyRead):
-    status: _Trouble
-
-
-def check_read_object(kind: str, key: str, body: bytes) -> None:
-    """Raise CorruptLog unless `body` has what all readers rely on. They check the other fields themselves."""
-    if len(body) > 2 * MOST_BYTES:  # pseudonyms can be longer than names
-        raise CorruptLog(f"{kind} {key}: Too long: must have at most {MOST_BYTES >> 9} KiB")
-    form = {KUBE_EVENT.name: _ReadEvent, POD_STATUS.name: _ReadStatus}.get(kind, _AnyRead)
-    try:
-        found = msgspec.json.decode(body, type=form).metadata.key
-        if form is _ReadEvent:
-            msgspec.json.decode(body, type=Quoted)
-    except msgspec.DecodeError as error:
-        raise CorruptLog(f"{kind} {key} cannot be read: {error}") from error
-    if found != key:
-        raise CorruptLog(f"{kind} {key}: metadata: Invalid value: {found!r}: must name the same object")

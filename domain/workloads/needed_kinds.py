@@ -18,21 +18,8 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.domain.workloads.foreign.registry import ADAPTERS, adapter_for
-from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, GANG_QUEUE_KINDS
-from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS
-from ganger.domain.workloads.read_kinds.policies import POLICY_KINDS
 from ganger.domain.workloads.read_kinds.published_policy import LEASE
-
-READ_KINDS: Final[tuple[ReadKind, ...]] = (
-    *(reader.declared for reader in READERS),
-    *POLICY_KINDS,
-    *GANG_QUEUE_KINDS,
-    BIND_REQUEST,
-    *KUEUE_KINDS,
-)
-
+from ganger.domain.workloads.registry import READ_KINDS
 
 _ONLY_READ: Final = tuple(each.kind for each in READ_KINDS)
 _OF_KUBERNETES: Final = ("", "admissionregistration.k8s.io", "apps", "batch", "node.k8s.io")

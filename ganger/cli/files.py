@@ -15,7 +15,7 @@ from ganger.cli.console import counted, note, warn
 from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import MOST_VALUES, Document
 from ganger.domain.errors import Refused
-from ganger.domain.workloads.other_kinds import CHANGE_PODS, is_skipped
+from ganger.domain.workloads.skipped_kinds import CHANGE_PODS, is_skipped
 from ganger.sources.saved.reader import read_saved
 from ganger.store.errors import BadArchive
 

@@ -40,6 +40,15 @@ class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
         """Where the search ended, whether or not that is an answer."""
         return self.estimate if self.nodes is None else self.nodes
 
+    @property
+    def sentence(self) -> str:
+        """The verdict in words. Each view adds its own details."""
+        if self.doubts:
+            return "the number of nodes is unknown"
+        if self.nodes is None:
+            return "no number of nodes is enough"
+        return f"{so_many(self.nodes, 'node')} {number_of(self.nodes, 'is', 'are')} enough"
+
 
 def doubts_of(
     goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replayed], open_waits: Sequence[str]

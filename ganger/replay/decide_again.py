@@ -1,11 +1,9 @@
-"""Repeats the decisions and the advice of a log: each on its original State, at the recorded time."""
+"""Repeats the decisions of a log: each on its original State, at the recorded time."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from itertools import dropwhile
 
-from ganger.domain.describing.advice import advice_again
-from ganger.domain.log.events import Advised, Event, GroupAttempted, Payload
+from ganger.domain.log.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import as_made_by, decide
 from ganger.domain.scheduling.decision import Decision
@@ -80,34 +78,3 @@ class DecisionsAgain:
 def read_attempt(stored: StoredEvent) -> LoggedAttempt:
     """The decoded attempt. Raises CorruptLog if `stored` is another event."""
     return LoggedAttempt(stored.position, attempt_of(stored))
-
-
-# Makes the advice of a log again, each on the State of its snapshot.
-
-
-class AdviceAgain:
-    """Makes advice again on `state`, which the caller folds event by event.
-
-    `advice` has that of the log with its positions. A recorder writes it in the order of the snapshots, so it
-    is read as the State moves on, and only for an observed cluster.
-    """
-
-    def __init__(self, state: State, advice: Iterable[tuple[int, Advised]]) -> None:
-        begins = state.position
-        self._state = state
-        self._advice = dropwhile(lambda each: each[1].snapshot < begins, advice)
-        self._next: tuple[int, Advised] | None = None
-        self._made: dict[int, Advised | None] = {}
-
-    def look(self) -> None:
-        """Make the advice that was based on the current State. Call this before each event is folded."""
-        while self._state.observed is not None:
-            self._next = self._next or next(self._advice, None)
-            if self._next is None or self._next[1].snapshot > self._state.position:
-                return
-            (position, advice), self._next = self._next, None
-            self._made[position] = advice_again(self._state, advice)
-
-    def take(self, position: int) -> Advised | None:
-        """What the advice at `position` should be; None if there should be none."""
-        return self._made.pop(position, None)

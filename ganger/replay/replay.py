@@ -37,7 +37,8 @@ from ganger.domain.log.upcasters import CURRENT
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.decide_again import AdviceAgain, DecisionsAgain, LoggedAttempt, read_attempt
+from ganger.replay.advise_again import AdviceAgain
+from ganger.replay.decide_again import DecisionsAgain, LoggedAttempt, read_attempt
 from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
 from ganger.store.files.archive import read_archive

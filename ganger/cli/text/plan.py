@@ -215,11 +215,11 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
 def _enough(answer: Enough, most: int) -> str:
     if answer.doubts:
         need = "" if answer.estimate is None else f" (the runs need {so_many(answer.estimate, 'node')})"
-        return f"the number of nodes is unknown{need}"
+        return answer.sentence + need
     if (nodes := answer.nodes) is None:
-        return f"no number of nodes is enough (up to {most} were tried)"
+        return f"{answer.sentence} (up to {most} were tried)"
     fewer = f" and {nodes - 1} {number_of(nodes - 1, 'is', 'are')} not" if nodes else ""
-    return f"{so_many(nodes, 'node')} {number_of(nodes, 'is', 'are')} enough{fewer}"
+    return answer.sentence + fewer
 
 
 def _outcome(run: Run) -> str:

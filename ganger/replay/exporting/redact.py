@@ -28,7 +28,8 @@ from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_te
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.decide_again import AdviceAgain, DecisionsAgain, read_attempt
+from ganger.replay.advise_again import AdviceAgain
+from ganger.replay.decide_again import DecisionsAgain, read_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
 from ganger.store.beginning_rows import read_origin
 from ganger.store.beginnings import Beginning, StateLine

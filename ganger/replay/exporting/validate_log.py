@@ -41,7 +41,7 @@ from ganger.domain.log.events import (
     subjects,
 )
 from ganger.domain.log.upcasters import CURRENT
-from ganger.domain.observing.read_objects import check_read_object
+from ganger.domain.observing.checking import check_read_object
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state

@@ -26,8 +26,8 @@ from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.foreign.registry import ADAPTERS
 from ganger.domain.workloads.kept.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
 from ganger.domain.workloads.kept.observed_manifests import read_as
-from ganger.domain.workloads.needed_kinds import READ_KINDS
 from ganger.domain.workloads.read_kinds.events import SUCCESSES
+from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.reporters.kubelet import STARTED
 from ganger.sources.audit.entries import NONE, AuditedRequest
 

@@ -28,8 +28,9 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Change, Observation
 from ganger.domain.workloads.kept.kept_objects import plain
-from ganger.domain.workloads.needed_kinds import READ_KINDS, is_only_read, is_read
+from ganger.domain.workloads.needed_kinds import is_only_read, is_read
 from ganger.domain.workloads.other_kinds import Named, other_kind, parts_of_jobs
+from ganger.domain.workloads.registry import READ_KINDS
 from ganger.sources.audit.entries import is_audit_log
 from ganger.sources.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
 from ganger.sources.saved.limits import MOST_OF_OBJECT

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.domain.workloads.needed_kinds import READ_KINDS
 from ganger.domain.workloads.read_scope import refused_to_kubectl
+from ganger.domain.workloads.registry import READ_KINDS
 from ganger.sources.saved.mapped_text import Text
 
 MESSAGE: Final = (

@@ -36,9 +36,9 @@ from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.jobs.viewing import JobView, view_of
 from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.needed_kinds import READ_KINDS
 from ganger.domain.workloads.other_kinds import other_kind_named
 from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.registry import READ_KINDS
 from ganger.why.counterfactuals.search_context import as_asked
 from ganger.worker.batch import Batch
 

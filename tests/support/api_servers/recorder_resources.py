@@ -4,7 +4,7 @@ from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
 from ganger.domain.workloads.foreign.registry import ADAPTERS
-from ganger.domain.workloads.needed_kinds import READ_KINDS
+from ganger.domain.workloads.registry import READ_KINDS
 
 RESOURCES: Final = tuple(
     sorted(

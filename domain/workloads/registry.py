@@ -1,0 +1,17 @@
+"""All kinds that are only read. `needed_kinds.py` adds the gangs of other systems, which load slowly."""
+
+from typing import Final
+
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, GANG_QUEUE_KINDS
+from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS
+from ganger.domain.workloads.read_kinds.policies import POLICY_KINDS
+
+READ_KINDS: Final[tuple[ReadKind, ...]] = (
+    *(reader.declared for reader in READERS),
+    *POLICY_KINDS,
+    *GANG_QUEUE_KINDS,
+    BIND_REQUEST,
+    *KUEUE_KINDS,
+)
