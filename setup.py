@@ -3,9 +3,11 @@
 The build reads the real folders, because a clone can lack the links in `ganger/` (decision 44).
 """
 
+import shutil
 from pathlib import Path
 
 from setuptools import find_namespace_packages, setup
+from setuptools.command.build_py import build_py
 
 TOP_LEVEL = ("ganger", "ganger_testing")
 NOT_INSTALLED = ("examples",)
@@ -21,4 +23,15 @@ subpackages = [
     for name in find_namespace_packages(folder, exclude=links if package == "ganger" else ())
 ]
 
-setup(packages=[*folders, *subpackages], package_dir=folders)
+
+class CleanBuild(build_py):
+    """Removes what an earlier build in this clone has left: an old package would hide a new module."""
+
+    def run(self) -> None:
+        for name in TOP_LEVEL:
+            if (earlier := Path(self.build_lib, name)).is_dir():
+                shutil.rmtree(earlier)
+        super().run()
+
+
+setup(packages=[*folders, *subpackages], package_dir=folders, cmdclass={"build_py": CleanBuild})

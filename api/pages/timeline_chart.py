@@ -1,4 +1,4 @@
-"""The chart of a cluster over time: a column for each moment, and the attempts of a gang as marks."""
+"""The chart of a cluster over time, and the choice of its view. Marks are the attempts of a gang."""
 
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence

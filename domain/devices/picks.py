@@ -189,9 +189,6 @@ class DevicePicks:
         return self._counters[device.id.pool_id]
 
 
-# The allocation that the picks of a search come to.
-
-
 def allocation_for(claim: str, picks: Iterable[DevicePick], node: str) -> Allocation:
     """The allocation of the claim with the key `claim`, from a solution for `node`."""
     own = [pick for pick in picks if pick.claim.key == claim]
@@ -262,9 +259,6 @@ def _in_range(valid_range: Mapping[str, Any], requested: str) -> str | None:
     else:
         rounded = canonical_quantity(requested)
     return rounded if most is None or parse_quantity(rounded) <= parse_quantity(most) else None
-
-
-# Whether a selector matches a device.
 
 
 def selector_answer(expression: str, device: Device) -> tuple[bool | str, int]:

@@ -17,8 +17,6 @@ from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
     from ganger.store.chain import Head
-    from ganger.worker.clocks import Clock
-    from ganger.worker.cluster import Cluster
 
 _PIECE = 1 << 20
 
@@ -90,27 +88,6 @@ def check_empty(settings: Settings) -> None:
         newest = EventLog(store, settings.cluster).head().position
         if newest:
             raise StreamNotEmpty(settings.cluster, newest)
-
-
-@contextmanager
-def whole_cluster_or_none(settings: Settings, clock: "Clock") -> "Iterator[Cluster]":
-    """Yield a new cluster in a temporary store. If nothing fails, copy it to the store in one transaction."""
-    from tempfile import TemporaryDirectory, TemporaryFile
-
-    from ganger.cli.open_cluster import open_for_writing, opened, save_snapshots
-    from ganger.store.files.archive import export_log
-    from ganger.store.files.importing import import_log
-
-    with TemporaryFile() as archive:
-        with TemporaryDirectory() as folder:
-            scratch = Settings(str(Path(folder) / "new.db"), settings.cluster)
-            with open_for_writing(scratch, clock=clock, durable=False) as cluster:
-                yield cluster
-                export_log(cluster.log, archive)
-        archive.seek(0)
-        with opened(settings, create=True) as store:
-            import_log(store, settings.cluster, archive)
-            save_snapshots(store, [settings.cluster])
 
 
 def import_exported(settings: Settings, path: Path) -> "Head":

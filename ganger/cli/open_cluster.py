@@ -132,3 +132,23 @@ def _no_such_cluster(store: Store, name: str) -> CannotDo:
 def _print_notes(cluster: Cluster) -> None:
     for each in dict.fromkeys(cluster.notes):
         note(each)
+
+
+@contextmanager
+def whole_cluster_or_none(settings: Settings, clock: "Clock") -> "Iterator[Cluster]":
+    """Yield a new cluster in a temporary store. If nothing fails, copy it to the store in one transaction."""
+    from tempfile import TemporaryDirectory, TemporaryFile
+
+    from ganger.store.files.archive import export_log
+    from ganger.store.files.importing import import_log
+
+    with TemporaryFile() as archive:
+        with TemporaryDirectory() as folder:
+            scratch = Settings(str(Path(folder) / "new.db"), settings.cluster)
+            with open_for_writing(scratch, clock=clock, durable=False) as cluster:
+                yield cluster
+                export_log(cluster.log, archive)
+        archive.seek(0)
+        with opened(settings, create=True) as store:
+            import_log(store, settings.cluster, archive)
+            save_snapshots(store, [settings.cluster])

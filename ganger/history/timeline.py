@@ -1,4 +1,4 @@
-"""A cluster over time: what its nodes have, what is in use and what waits, at round times.
+"""A cluster over time: what its nodes have, what is in use and what waits; and the windows of charts.
 
 Round times let answers share their work: two charts of the same day have moments in common, and the log has
 kept the totals at most of them (`worker.past_totals`). What it has not kept is folded once, and kept then.

@@ -26,7 +26,7 @@ class Goal(NamedTuple):
     """Every job starts, none is stranded, and the `figure` of the waits is at most `seconds`.
 
     A job that is deleted while it waits need not start, if it has waited at most `seconds` by then.
-    A goal for the longest wait also holds for each Pod that is owed a node (`pod_waits.py`).
+    A goal for the longest wait also holds for each Pod that is owed a node (`waits.py`).
     In a GoalRun, it holds for the counted jobs and for those elsewhere, each on their own (`job_sets.py`).
     """
 

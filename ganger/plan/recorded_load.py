@@ -1,4 +1,4 @@
-"""The load of a store: its nodes, and the jobs of `ganger report` with the Pods that they had."""
+"""The load of a store: its nodes, Kueue's queues, and the jobs of `ganger report` with their Pods."""
 
 from collections import Counter
 from typing import Any, Final, NamedTuple

@@ -9,7 +9,7 @@ So an entity is only moved in the queue (`repeat_refusal`) if both of these hold
 - It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
 - A refusal would be the only effect of the attempt (`_can_only_be_refused`).
 
-Equal entities are moved together (`equal_entities`). Every other attempt is made.
+Equal entities are moved together (`EqualEntities`). Every other attempt is made.
 A test compares the bindings with those of the plain Worker.
 """
 

@@ -4,7 +4,7 @@ Each kind has a connection of its own, so a Pod can arrive before the Node that 
 share one etcd, and with it one sequence of versions. A change is held until every watch has shown a version
 that reaches it. A quiet watch shows none, so a change is also released after HOLD_S, with all older ones.
 
-For a scheduler, a new Pod goes early if it and all older changes have what they depend on (`dependencies`).
+For a scheduler, a new Pod goes early if it and all older changes have what they depend on (`depends_on`).
 It overtakes no change that has arrived.
 
 The order across kinds is a help, not a promise: the fold accepts any. The order within a watch is kept.
@@ -42,6 +42,11 @@ from ganger.record.arrivals import (
 from ganger.sources.api_server.watches import number_of_version
 from ganger.sources.http_client.bursts import PAUSE_S
 
+_JOB: Final = BatchJobReader.declared.kind
+JOBS: Final = Scope(_JOB.resource, _JOB.name)
+_BUILT_IN: Final = frozenset((*OWN, *((kind.group, kind.name) for kind in BUILT_IN)))
+
+
 # On which other kinds the meaning of a change depends, so that a scheduler need not wait for all of them.
 #
 # A Pod that is seen before its PodGroup, its Job or its Workload can be bound alone, or with too low a
@@ -50,11 +55,6 @@ from ganger.sources.http_client.bursts import PAUSE_S
 #
 # Each new Pod also depends on the Nodes. But a Node can just as well change after the Pod was created, so no
 # wait makes that safe. The binder checks the node once more.
-
-
-_JOB: Final = BatchJobReader.declared.kind
-JOBS: Final = Scope(_JOB.resource, _JOB.name)
-_BUILT_IN: Final = frozenset((*OWN, *((kind.group, kind.name) for kind in BUILT_IN)))
 
 
 class DependsOn(enum.Enum):

@@ -1,6 +1,6 @@
 """The fold from events to the rows of a report.
 
-`filing` knows the job of each Pod, group and object. `tracked_pods`, `tracked_parts` and `tracked_nodes` note
+`filing` knows the job of each Pod, group and object. `tracked_pods`, `TrackedParts` and `tracked_nodes` note
 what their events do. A row is closed when its job has no member left, or has run and ended for good.
 """
 

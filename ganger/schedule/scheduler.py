@@ -1,4 +1,4 @@
-"""A replica of the scheduler: it waits as a standby until it is the leader, and then schedules."""
+"""A replica of the scheduler: a standby until it is the leader. Its loop as the leader is a `Term`."""
 
 import logging
 import math

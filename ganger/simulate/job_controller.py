@@ -1,4 +1,4 @@
-"""The controller of the jobs in `simulate` and `plan`: it follows their Pods and replaces victims.
+"""The controller of the jobs in `simulate` and `plan`: it follows their Pods and their use of GPUs.
 
 An evicted Pod is made again, under its name, as soon as it has gone. It then runs from its beginning.
 """

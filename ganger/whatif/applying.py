@@ -1,4 +1,4 @@
-"""Applies manifests to a fork, also those of kinds that ganger only reads."""
+"""Applies manifests to a fork, also of kinds that are only read, and refuses changed immutable fields."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count

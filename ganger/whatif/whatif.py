@@ -33,10 +33,11 @@ from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, taint_evicti
 from ganger.whatif.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of
 from ganger.whatif.forking.outcomes import OutcomeTracker, WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum, below_minimum
+from ganger.whatif.held_gangs import HeldOutcome, held_outcomes
 from ganger.whatif.kueue_turns import case_beside
 from ganger.whatif.new_objects import admit_new
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
-from ganger.whatif.still_waiting import HeldOutcome, StillWaiting, WaitingForCause, WaitingJobs, held_outcomes
+from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.whatif.submissions import Submission, release, submit
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.worker.batch import RequestOutcome

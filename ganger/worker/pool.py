@@ -1,4 +1,4 @@
-"""The workers of a store: a few threads for all of its clusters.
+"""The workers of a store: a few threads for all of its clusters, and the queue of their work.
 
 A process works on a cluster while it has the cluster's lease, which it takes when the log has grown. A
 cluster is settled when nothing waits and nothing becomes due. Some time later the process releases the lease

@@ -143,7 +143,7 @@ def test_the_table_of_folders_is_that_of_the_import_contracts() -> None:
     text = (REPO / "docs/architecture.md").read_text().partition("## The folders")[2].partition("\n## ")[0]
     cells = re.findall(r"^\| (`.*?) \|", text, re.MULTILINE)
     rows = [re.findall(r"(\w+)(?:/|\.py)`", cell) for cell in cells]
-    assert [*rows, ["errors", "interruption"]] == [*layers["folders"][:-1], *layers["domain-layers"]]
+    assert rows == [*layers["folders"][:-1], *layers["domain-layers"]]
 
 
 @pytest.mark.parametrize("path", FOLDER_TEXTS, ids=lambda path: path.parent.relative_to(REPO).as_posix())

@@ -186,6 +186,17 @@ def test_an_editable_install_answers(clone: Path, project: Path) -> None:
     _check_answer(_install(project / "environment", "--editable", str(clone)), project)
 
 
+@pytest.mark.slow
+def test_what_an_earlier_build_has_left_is_not_installed(clone: Path, project: Path) -> None:
+    stale = clone / "build/lib/ganger/domain/admission/documents/__init__.py"
+    stale.parent.mkdir(parents=True, exist_ok=True)
+    stale.write_text("raise ImportError('an earlier layout')\n")
+    python = _install(project / "environment", str(clone))
+    assert _run(python, project, "-c", "import ganger.domain.admission.documents as each; print(each)").count(
+        "documents.py"
+    )
+
+
 MIGRATE = """
 from sqlalchemy import create_engine
 from ganger.store import schema_revision

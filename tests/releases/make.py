@@ -51,17 +51,22 @@ def schedule(cluster: str, *files: Path) -> None:
 def record(store) -> None:
     """Record the cluster `observed`, with gangs of Kueue and Volcano, and give advice."""
     cluster = own("worker.cluster:Cluster").open(store, "observed", clock=own("worker.clocks:SystemClock")())
-    writer = own("live.recording.writer:RecordWriter")(cluster, "uid-of-kube-system")
-    adviser = own("live.advising.adviser:Adviser")(cluster)
+    writer = own("record.writer:RecordWriter")(cluster, "uid-of-kube-system")
+    adviser = own("advising.adviser:Adviser")(cluster)
     for name in ("kueue", "volcano", "native"):
         seen = [
-            own("live.observing.observer:Observation")(
+            own("domain.observing.observer:Observation")(
                 "ADDED", each["apiVersion"].rpartition("/")[0], each["kind"], each
             )
             for each in json.loads((EXAMPLES / "clusters" / f"{name}.json").read_text())["items"]
         ]
         writer.write(
-            [each for each in seen if own("live.reading.needed_kinds:is_read")(each.api_group, each.kind)], {}
+            [
+                each
+                for each in seen
+                if own("domain.workloads.needed_kinds:is_read")(each.api_group, each.kind)
+            ],
+            {},
         )
         writer.write((), {}, adviser.advice())
 

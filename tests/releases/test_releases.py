@@ -375,3 +375,9 @@ def test_every_cluster_can_be_redacted(ganger, release):
         assert ganger("--cluster", name, "log", "export", f"{name}.jsonl", "--redact").code == 0
         assert "/train" not in Path(f"{name}.jsonl").read_text()
         assert ganger("replay", f"{name}.jsonl").code == ((release, name) in OTHER_RULES)
+
+
+def test_the_script_for_the_next_release_names_what_exists() -> None:
+    names = re.findall(r'own\(\s*"([\w.]+:\w+)"', (HERE / "make.py").read_text())
+    assert len(names) > 5
+    assert all(resolve_name(f"ganger.{name}") for name in names)

@@ -1,4 +1,4 @@
 """Kinds that ganger only reads. Lists, watches, roles and redaction follow from one declaration each.
 
-Start with `keeping.py`.
+Start with `policies.py`, which declares a few small kinds.
 """

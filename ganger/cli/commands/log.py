@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.archives import check_empty, first_line_of, import_exported, whole_cluster_or_none
+from ganger.cli.archives import check_empty, first_line_of, import_exported
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
 from ganger.cli.moments import MomentText, moment_of
+from ganger.cli.open_cluster import whole_cluster_or_none
 from ganger.cli.options import STANDARD, server_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import unwinding

@@ -36,8 +36,7 @@ def command(
     TRACE is a folder with nodes.csv and jobs.csv. The cluster must be new. Afterwards, queue, why, history
     and replay show what happened.
     """
-    from ganger.cli.archives import whole_cluster_or_none
-    from ganger.cli.open_cluster import open_for_writing
+    from ganger.cli.open_cluster import open_for_writing, whole_cluster_or_none
     from ganger.cli.text.simulation import summary_lines
     from ganger.simulate.simulate import require_empty_cluster, simulate
     from ganger.simulate.traces import NAMESPACE, read_trace

@@ -26,8 +26,8 @@ from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
 from ganger.whatif.drain import DrainOutcome, TaintEviction
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.whatif.gangs_below_minimum import BelowMinimum
+from ganger.whatif.held_gangs import HeldOutcome
 from ganger.whatif.start_gate import about_others, admission_of
-from ganger.whatif.still_waiting import HeldOutcome
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
 from ganger.why.answer.headline import caveat_of, distinct_remedies

@@ -276,7 +276,7 @@ _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 
 
 class RecordAgain(RequestsAgain):
-    """The requests in `record` for `fork`. Pods begin and end by the rules of `recorded_pods`."""
+    """The requests in `record` for `fork`. Pods begin and end by the rules of `RecordedPods`."""
 
     def __init__(self, record: Cluster, fork: Cluster, until: int) -> None:
         super().__init__(record, fork, until)

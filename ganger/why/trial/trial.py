@@ -1,6 +1,6 @@
 """A Trial: a State in memory without a log, on which things are assumed, edited, decided and run.
 
-It costs a tenth of a fork of `replay.forking`. Its positions go on from those of the log, which may have
+It costs a tenth of a fork of `whatif.forking`. Its positions go on from those of the log, which may have
 other events there. So the manifests of its records must be read from the Trial.
 """
 

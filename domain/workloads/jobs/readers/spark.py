@@ -16,8 +16,7 @@ from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OperatorSta
 from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
-# The properties in the `sparkConf` of a SparkApplication that decide its Pods. Others can be secrets.
-#
+# Of `sparkConf`, only the properties that decide the Pods are read. Others can be secrets.
 # Sources: Spark's Config.scala for Kubernetes, and spark-operator 2, submission.go. The operator passes the
 # fields of the application to Spark as properties, after those of `sparkConf`. So a field goes first.
 

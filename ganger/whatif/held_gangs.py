@@ -1,0 +1,65 @@
+"""Gangs that another system holds: a simulation shows whether there is room for them, and no more."""
+
+from collections.abc import Container, Iterator
+from itertools import islice
+from typing import Final
+
+from ganger.whatif.forking.forks import Fork
+from ganger.whatif.forking.outcomes import WhatIfPart
+from ganger.why.trial.dry_run_scheduler import DryRunScheduler
+from ganger.why.trial.unknown_room import why_unknown
+from ganger.why.waiting.observed_queue import held_gangs
+
+_MOST: Final = 100
+"""No more of them are judged."""
+
+
+class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
+    """A gang that `system` holds, and what room there is for it alone at the end of both forks.
+
+    `room` is that with the change, as in `3 Pods fit on n1, n2`; empty if there is none, or if `unknown` says
+    why ganger cannot tell.
+    """
+
+    group: str
+    system: str
+    room_without: str
+    room: str
+    unknown_without: str
+    unknown: str
+
+    @property
+    def affected(self) -> bool:
+        """Whether the change makes room for it, or takes it, or may do so."""
+        return bool(self.room) != bool(self.room_without) or bool(self.unknown) != bool(self.unknown_without)
+
+
+def held_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
+    """The gangs that are held in both forks, by name, but for those whose admission is `judged`."""
+    held = (
+        gang
+        for gang in held_gangs(changed.cluster, changed.state)
+        if without.state.group_of(gang.group.subject) is not None and gang.group.subject not in judged
+    )
+    for gang in islice(held, _MOST):
+        subject = gang.group.subject
+        room_without, unknown_without = _room(without, subject)
+        room, unknown = _room(changed, subject)
+        yield HeldOutcome(
+            group=subject,
+            system=gang.system.system,
+            room_without=room_without,
+            room=room,
+            unknown_without=unknown_without,
+            unknown=unknown,
+        )
+
+
+def _room(fork: Fork, subject: str) -> tuple[str, str]:
+    """The `room` for a group, and why that is `unknown`."""
+    group = fork.state.group_of(subject)
+    assert group is not None
+    asked = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
+    opinion = asked.on(fork.state)
+    unknown = why_unknown(fork.cluster, fork.state, group, opinion)
+    return "" if unknown or opinion is None or opinion.refuses else opinion.room, unknown
