@@ -166,6 +166,18 @@ def test_waits_without_an_attempt_are_told_by_cause(world):
     )
 
 
+def test_a_pod_is_not_blamed_for_the_gate_of_another_member(world):
+    world.apply(
+        node("n"),
+        group("g", 2),
+        member("a"),
+        member("b", schedulingGates=[{"name": "example.com/hold"}]),
+        wait=60,
+    )
+    assert world.texts("Pod/default/a")[1].endswith(": another Pod of its gang has scheduling gates")
+    assert world.texts("Pod/default/b")[1].endswith(": it has scheduling gates")
+
+
 def test_a_gang_below_its_minimum_and_a_new_minimum_are_told(world):
     world.apply(node("n"), group("g", 2), member("a"), member("b"), wait=60)
     world.delete(POD, "b", wait=120)

@@ -9,8 +9,9 @@ from ganger.domain.describing.next_try import missing_below, next_step_of
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
+from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import named
-from ganger.domain.state.objects import POD_GROUP
+from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import lower_where_set, minimum_source
@@ -93,6 +94,8 @@ def _gated(case: Case, unit: SchedulingUnit) -> Finding:
     if gates := sorted({gate for pod in unit.pods for gate in pod.spec.gates}):
         gated = sum(bool(pod.spec.gates) for pod in case.job.pending)
         summary = its_pods(case, gated or waiting, "has scheduling gates", "have scheduling gates")
+        if isinstance(case.record, Pod) and case.ref.kind == POD.name and not case.record.spec.gates:
+            summary = ("another Pod of its gang has scheduling gates",)
         whole = () if entity.is_pod else ((stands,),)
         found = _finding(
             unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {named(gates)}",)
