@@ -76,7 +76,7 @@ def _unrefused_waits(
     findings: list[Finding] = []
     for number, wait in enumerate(waits):
         if number < MOST_MOMENTS or wait is waits[-1]:
-            findings = past.findings_in(wait.since.position, wait.end)
+            findings = past.findings_in(past.middle_of(wait), wait.end)
         by_cause.setdefault(cause.code if (cause := cause_in(findings)) else "", []).append((wait, findings))
 
     def length(wait: Unrefused) -> int:

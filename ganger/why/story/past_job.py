@@ -18,7 +18,7 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.rivals import MOST_FOLLOWED, Rivals, rivals_in_kueue, rivals_on_nodes
 from ganger.why.story.runs import Run, runs_of
-from ganger.why.story.steps import Step, steps_of
+from ganger.why.story.steps import Step, Unrefused, steps_of
 from ganger.worker.object_views import record_of
 
 MOST_MOMENTS: Final = 25
@@ -98,6 +98,16 @@ class PastJob:
         """Return the findings at the first moment from `position` until `end` that is not pruned."""
         is_kept = end is None or end.position > self.first_state
         return self.findings_at(max(position, self.first_state) if is_kept else position)
+
+    def middle_of(self, wait: Unrefused) -> int:
+        """Return the position in the middle of `wait`, or the last one if it goes on.
+
+        The history of a Pod lacks the other members, which can be created just after it.
+        """
+        if wait.end is None:
+            return self.excerpt.last
+        middle = self.excerpt.cluster.log.position_at((wait.since.at + wait.end.at) // 2)
+        return min(max(middle, wait.since.position), wait.end.position - 1)
 
     def findings_of(self, step: Step) -> list[Finding]:
         """Those at its beginning, or soon after: a program can say what was true a moment ago."""
