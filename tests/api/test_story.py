@@ -60,6 +60,7 @@ def test_the_first_page_of_the_story_says_why_it_was_rejected(waited):
     )
     assert "; in its way: Pods other/zz1, other/zz2; overtaken by Pod other/zz0" in first["details"]
     assert "Insufficient cpu" in first["details"]
+    assert first["message"] == "0/1 nodes are available: 1 Insufficient cpu."
     then = waited.get(HISTORY.replace("history", f"why?deadline=0&at={first['position']}"))
     for cause, with_outlook in zip(first["findings"], then["findings"], strict=True):
         assert (cause["code"], cause["status"]) == (with_outlook["code"], with_outlook["status"])

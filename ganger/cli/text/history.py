@@ -36,6 +36,9 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
             if wide or each.text not in told:
                 rows.append(["", "", "", f"  {each.code} ({each.status}): {each.text}"])
             told.add(each.text)
+        if not wide and item.message and item.message not in told and item.message not in item.text:
+            rows.append(["", "", "", f"  first attempt: {item.message}"])
+            told.add(item.message)
         if wide and item.details and item.details not in item.text:
             rows.append(["", "", "", f"  {item.details}"])
     page = TextLines(screen)

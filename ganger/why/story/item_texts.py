@@ -63,6 +63,7 @@ def item_of(
         count=sum(len(run.payloads) for run in runs),
         text=text,
         uid=life.uid,
+        message=told.found.shapes[0].message if step.attempts and told.found and told.found.shapes else UNSET,
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(shown_finding(each, audience) for each in findings),
     )

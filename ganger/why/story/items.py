@@ -21,6 +21,8 @@ class StoryItem(msgspec.Struct, frozen=True, kw_only=True):
     """What happened, in words."""
     uid: str | None = None
     """The uid of the object in whose life this happened. A name that is used again has another uid."""
+    message: str | UnsetType = UNSET
+    """For a wait with attempts, what the first one said of the nodes: `0/3 nodes are available: …`."""
     details: str | UnsetType = UNSET
     """For a wait, the words of its first rejection, and the names of some jobs that were in its way."""
     findings: tuple[ShownFinding, ...] | UnsetType = UNSET
