@@ -15,26 +15,16 @@ from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
-from ganger.domain.workloads.controllers.kueue import (
-    DEFAULT_QUEUE,
-    IN_DEFAULT_QUEUE,
-    has_default_queue,
-    queue_of,
-)
-from ganger.domain.workloads.creation.added_tolerations import assumptions
-from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, qualified_kind
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.queues.kueue.job_workloads import queue_named_by
 from ganger.history.lookup.jobs import all_jobs
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_turns import case_beside, case_in
 from ganger.whatif.made_objects import objects_of_job, stops_or_doubts
 from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.unchecked import assumptions_about, doubts_about, may_use_several_flavors
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.runner import findings_of
 from ganger.why.remedies.judging import doubts_placement
 from ganger.why.trial.admitted_gangs import QueuePlacing
@@ -178,9 +168,9 @@ def submitted(
     if queue is not None and (queue.placings is not None or queue.doubt):
         findings = [each for each in findings if each.stage is not Stage.QUEUE]
         roles, needed = queue.roles, queue.needed
-    assumed = tuple(_assumed(case, written))
+    assumed = tuple(assumptions_about(case, written))
     if queue is not None and not queue.admits:
-        if _may_use_several_flavors(case, findings):
+        if may_use_several_flavors(case, findings):
             findings = [each for each in findings if each.stage is not Stage.QUEUE]
             queue = queue._replace(
                 doubt="no flavor has quota for all its Pods, but Kueue admits them one by one"
@@ -195,22 +185,10 @@ def submitted(
     if made.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
     findings += (each for each in made.findings if each not in findings)
-    doubts = made.doubt, *_doubts(case, written, is_queued=queue is not None)
+    doubts = made.doubt, *doubts_about(case, written, is_queued=queue is not None)
     return Submission(
         ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=made.blocked
     )
-
-
-def _may_use_several_flavors(case: Case, findings: Iterable[Finding]) -> bool:
-    """Each Pod of a Deployment has a Workload of its own, but the checks make one for all of them."""
-    if (
-        case.ref.kind != "Deployment"
-        or (case.job.wanted or 0) < 2
-        or (queued := queued_workload(case)) is None
-    ):
-        return False
-    has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
-    return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
 
 
 def _with_annotations(roles: Sequence[PodRole], written: Mapping[str, Any] | None) -> Sequence[PodRole]:
@@ -227,35 +205,6 @@ def _with_annotations(roles: Sequence[PodRole], written: Mapping[str, Any] | Non
         else role
         for role in roles
     ]
-
-
-def _assumed(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
-    top = case.job.parts[0] if case.job.parts else None
-    if (
-        top is not None
-        and written is not None
-        and queue_named_by(top) == DEFAULT_QUEUE
-        and not queue_of(written)
-    ):
-        yield IN_DEFAULT_QUEUE
-    specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
-    yield from dict.fromkeys(sentence for spec in specs for sentence in assumptions(case.state, spec))
-
-
-def _doubts(case: Case, written: Mapping[str, Any] | None, *, is_queued: bool) -> Iterator[str]:
-    """Clauses on what can keep the job from starting, and was not checked."""
-    if not case.job.parts:
-        return
-    top = case.job.parts[0]
-    if not is_queued and (named := queue_named_by(top)):
-        yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {named}"
-    elif not is_queued and written is not None and top.ref.kind == "CronJob":
-        of_jobs = queue_of(Section(written).at("spec", "jobTemplate").fields)
-        if named := of_jobs or (DEFAULT_QUEUE if has_default_queue(case.state, top.ref.namespace) else ""):
-            yield f"its Jobs go to the LocalQueue {named}, which is checked only for a Job"
-    if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
-        yield "its PodGroup is made from the Workload of another object, which was not checked"
-    yield from top.facts.unchecked if top.facts else ()
 
 
 def _stops(findings: Iterable[Finding]) -> bool:
