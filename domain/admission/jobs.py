@@ -1,6 +1,7 @@
 """Validates a new Job or CronJob. Source: Kubernetes 1.37, pkg/apis/batch/validation."""
 
-from typing import Final
+from collections.abc import Collection, Mapping
+from typing import Any, Final
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.batch import CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec
@@ -13,6 +14,7 @@ from ganger.domain.admission.templates import (
     selection_faults,
     template_faults,
 )
+from ganger.domain.kube.cron import WITH_ZONE, cron_schedule
 
 GENERATED_LABELS: Final = frozenset(
     prefix + name for prefix in ("", "batch.kubernetes.io/") for name in ("controller-uid", "job-name")
@@ -24,14 +26,13 @@ NON_INDEXED: Final = "NonIndexed"
 
 _ACTIONS: Final = ("Count", "FailIndex", "FailJob", "Ignore")
 _LONGEST_CRON_JOB_NAME: Final = 52
-_CRON_FIELDS: Final = 5
 
 
 def job_faults(job: Job) -> Faults:
     """A generated selector is taken with any uid, so that what `kubectl get` has printed is valid."""
     spec, name = job.spec or JobSpec(), job.meta.name or ""
     pod = pod_of(spec.template)
-    yield from _spec_faults("spec", spec, pod)
+    yield from job_spec_faults("spec", spec, pod)
     if spec.manual_selector:
         yield from selection_faults("spec", spec.selector, pod)
     elif spec.selector is not None and not GENERATED_LABELS.issuperset(spec.selector.match_labels or ()):
@@ -50,16 +51,17 @@ def cron_job_faults(cron_job: CronJob) -> Faults:
     spec, name = cron_job.spec or CronJobSpec(), cron_job.meta.name or ""
     if not spec.schedule:
         yield faults.required("spec.schedule")
-    elif (
-        not spec.schedule.startswith(("@", "TZ=", "CRON_TZ=")) and len(spec.schedule.split()) != _CRON_FIELDS
-    ):
-        yield faults.invalid("spec.schedule", spec.schedule, f"must have {_CRON_FIELDS} fields")
+    else:
+        try:
+            cron_schedule(zoned[2] if (zoned := WITH_ZONE.fullmatch(spec.schedule)) else spec.schedule)
+        except ValueError as error:
+            yield faults.invalid("spec.schedule", spec.schedule, str(error))
     yield from negative_faults("spec", spec)
     yield from choice_faults(
         "spec.concurrencyPolicy", spec.concurrency_policy, ("Allow", "Forbid", "Replace")
     )
     job = (spec.job_template or JobTemplateSpec()).spec or JobSpec()
-    yield from _spec_faults("spec.jobTemplate.spec", job, pod_of(job.template))
+    yield from job_spec_faults("spec.jobTemplate.spec", job, pod_of(job.template))
     if job.selector is not None:
         rule = "`selector` will be auto-generated"
         yield faults.invalid("spec.jobTemplate.spec.selector", job.selector.dump(), rule)
@@ -69,13 +71,20 @@ def cron_job_faults(cron_job: CronJob) -> Faults:
         )
 
 
-def _spec_faults(path: str, spec: JobSpec, pod: Pod) -> Faults:
+def new_zone_faults(new: Mapping[str, Any], old: Mapping[str, Any]) -> Faults:
+    """Yield the error of a time zone in the schedule of a valid object, unless `old` has one, too."""
+    schedule, before = (str((each.get("spec") or {}).get("schedule")) for each in (new, old))
+    if "TZ" in schedule and ("TZ" not in before or new["spec"].get("timeZone")):
+        yield faults.invalid("spec.schedule", schedule, "cannot use TZ or CRON_TZ: set spec.timeZone instead")
+
+
+def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claimed: Collection[str] = ()) -> Faults:
     yield from negative_faults(path, spec)
     yield from _index_faults(path, spec)
     yield from _failure_faults(path, spec)
     yield from _gang_faults(f"{path}.scheduling.schedulingPolicy", spec)
     at, policy = f"{path}.template.spec.restartPolicy", pod.asked.restart_policy
-    yield from (each for each in template_faults(f"{path}.template", pod) if each.field != at)
+    yield from (each for each in template_faults(f"{path}.template", pod, claimed) if each.field != at)
     if policy == "Always":
         yield faults.required(at, 'valid values: "OnFailure", "Never"')
     elif policy == "OnFailure" and spec.pod_failure_policy is not None:

@@ -1,7 +1,7 @@
 """Finds what envsubst, Helm or a person was to fill in, in the fields that cannot hold such a text."""
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from typing import Any, Final
 
 from ganger.domain.admission import faults
@@ -42,13 +42,15 @@ def placeholder_faults(manifest: Mapping[str, Any]) -> Faults:
             yield faults.invalid(path, value, "must not be a placeholder: fill it in first")
 
 
-def values_in(manifest: Mapping[str, Any]) -> Iterator[tuple[str, str, str, object]]:
-    """Each plain value outside of free text, after its path and the names of its parent and of its field."""
+def values_in(
+    manifest: Mapping[str, Any], free: Container[str] = _FREE
+) -> Iterator[tuple[str, str, str, object]]:
+    """Each plain value outside the `free` fields, after its path and the names of its parent and field."""
     waiting: list[tuple[str, str, str, object]] = [("", "", "", manifest)]
     while waiting:
         path, parent, field, value = waiting.pop()
         if isinstance(value, Mapping):
-            inner = [(f"{path}.{key}", field, key, each) for key, each in value.items() if key not in _FREE]
+            inner = [(f"{path}.{key}", field, key, each) for key, each in value.items() if key not in free]
             waiting += reversed(inner)
         elif isinstance(value, list):
             waiting += reversed([(f"{path}[{at}]", parent, field, each) for at, each in enumerate(value)])

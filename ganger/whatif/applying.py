@@ -13,7 +13,7 @@ from ganger.domain.admission.api_types.core import PodTemplateSpec
 from ganger.domain.admission.api_types.go_types import WrongTypes
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, generated_name
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.admission.jobs import GENERATED_LABELS, INDEXED, NON_INDEXED
+from ganger.domain.admission.jobs import GENERATED_LABELS, INDEXED, NON_INDEXED, new_zone_faults
 from ganger.domain.admission.templates import pod_of
 from ganger.domain.errors import FieldError
 from ganger.domain.findings.edits import PutObject
@@ -117,6 +117,8 @@ def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
 def _apply_read(cluster: Cluster, declared: ReadKind, manifest: dict[str, Any]) -> RequestOutcome:
     state, key = cluster.state, ref_of(declared, manifest).key
     known = state.read_objects.get(declared.name, {}).get(key)
+    if declared.kind.group == "batch":
+        refuse(manifest, new_zone_faults(manifest, {} if known is None else known.manifest))
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
         (manifest, []) if known is None else as_updated(declared, manifest, known.manifest, minor)

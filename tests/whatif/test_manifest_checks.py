@@ -6,12 +6,25 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.workloads.creation.manifest_faults import left_to_operator, manifest_faults
+from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.editing import declared_for
 from support.commands.cli_world import Ganger
-from support.objects.submitted_manifests import EDITS, GPU, MAIN, NEW, POD, SUSPENDED, manifest, volume
+from support.objects.submitted_manifests import (
+    CLAIM,
+    EDITS,
+    GPU,
+    MAIN,
+    MOUNT,
+    NEW,
+    POD,
+    SUSPENDED,
+    manifest,
+    volume,
+)
 
 ROOM = {GPU: "4", "cpu": "8", "memory": "8Gi", "pods": "9"}
 NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status": {"allocatable": ROOM}}
@@ -44,6 +57,67 @@ def test_a_new_object(kind, changes, field):
     else:
         with pytest.raises(BadRequest, match=f"{re.escape(field)}: "):
             check_manifest(manifest(kind, changes))
+
+
+def custom(api, kind, spec):
+    return {"apiVersion": api, "kind": kind, "metadata": {"name": "train"}, "spec": spec}
+
+
+def job_set(job, **fields):
+    replicated = [{"name": "a", "template": {"spec": job["spec"]}}]
+    return custom("jobset.x-k8s.io/v1alpha2", "JobSet", {"replicatedJobs": replicated, **fields})
+
+
+def pytorch_job(job):
+    replicas = {"Worker": {"template": job["spec"]["template"]}}
+    return custom("kubeflow.org/v1", "PyTorchJob", {"pytorchReplicaSpecs": replicas})
+
+
+def ray_job(job):
+    cluster = {"headGroupSpec": {"template": job["spec"]["template"]}}
+    return custom("ray.io/v1", "RayJob", {"rayClusterSpec": cluster, "shutdownAfterJobFinishes": True})
+
+
+def wrapped(job, **fields):
+    return custom(
+        "workload.codeflare.dev/v1beta2", "AppWrapper", {"components": [{"template": job, **fields}]}
+    )
+
+
+def wrapped_unknown(job):
+    sweep = custom("example.com/v1", "Sweep", {"template": job["spec"]["template"]})
+    return wrapped(sweep, podSets=[{"path": "template.spec.template"}])
+
+
+@pytest.mark.parametrize(
+    "holding", [job_set, pytorch_job, ray_job, wrapped, wrapped_unknown, lambda job: wrapped(ray_job(job))]
+)
+def test_the_template_of_any_kind_has_the_faults_that_it_has_in_a_job(holding):
+    for kind, changes, field in NEW:
+        if kind == "Job" and all(path.startswith(POD) and path != f"{POD}.restartPolicy" for path in changes):
+            job = holding(manifest(kind, changes))
+            found = [*map(str, manifest_faults(job, READER_OF)), *left_to_operator(job, READER_OF)]
+            assert [f"{field}: " in each for each in found[:1]] == [True] * bool(field), (changes, found)
+
+
+def test_the_jobs_of_a_job_set_get_its_defaults_and_its_claims():
+    policies = [{"templates": [{"metadata": {"name": "data"}, "spec": CLAIM}]}]
+    valid = {f"{POD}.restartPolicy": None, "spec.backoffLimitPerIndex": 1, **MOUNT}
+    check_manifest(job_set(manifest("Job", valid), volumeClaimPolicies=policies))
+    with pytest.raises(BadRequest, match=r"replicatedJobs\[0\].template.spec.paralelism: "):
+        check_manifest(job_set(manifest("Job", {"spec.paralelism": 2})))
+
+
+@pytest.mark.parametrize("changes", [{f"{MAIN}.image": None}, MOUNT])
+def test_what_an_operator_may_fill_in_gives_no_yes_and_no_no(whatif, changes):
+    assert starts(whatif([pytorch_job(manifest("Job", changes))], "-o", "json")) == [("train", None)]
+
+
+def test_a_quantity_outside_of_templates_is_checked():
+    job = ray_job(manifest("Job"))
+    job["spec"]["rayClusterSpec"]["autoscalerOptions"] = {"resources": {"limits": {"memory": "1GB"}}}
+    with pytest.raises(BadRequest, match=r"autoscalerOptions.resources.limits.memory: "):
+        check_manifest(job)
 
 
 @pytest.mark.parametrize(("kind", "before", "changes", "field"), EDITS)

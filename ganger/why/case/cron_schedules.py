@@ -1,9 +1,8 @@
 """When the runs of a CronJob are due.
 
-Source: the CronJob controller's mostRecentScheduleTime, and robfig/cron 3.0.1, which parses its schedules.
+Source: the CronJob controller's mostRecentScheduleTime.
 """
 
-import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, tzinfo
 from typing import Any, Final, NamedTuple
@@ -11,22 +10,13 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
 
-from ganger.domain.kube.times import SECOND, nanoseconds_in
+from ganger.domain.kube.cron import WITH_ZONE, CronSchedule, cron_schedule
+from ganger.domain.kube.times import SECOND
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 
 _PATIENCE_US: Final = 60 * SECOND
 """A controller needs a moment, and the lists of one dump are not of the same second."""
 _LARGEST_OFFSET_US: Final = 14 * 3600 * SECOND
-_WITH_ZONE: Final = re.compile(r"(?:CRON_)?TZ=(\S*) +(.*)")
-_NAMED: Final = {
-    "@yearly": "0 0 1 1 *",
-    "@annually": "0 0 1 1 *",
-    "@monthly": "0 0 1 * *",
-    "@weekly": "0 0 * * 0",
-    "@daily": "0 0 * * *",
-    "@midnight": "0 0 * * *",
-    "@hourly": "0 * * * *",
-}
 
 
 class CronRuns(NamedTuple):
@@ -82,12 +72,13 @@ def _slack_after(spec: Section, last: int) -> int:
 def next_run(spec: Section, after: int) -> int | None:
     """The first time of the schedule after `after`; None if there is none. Raises as `runs_of`."""
     schedule, zone = _schedule_and_zone(spec)
-    if schedule.startswith("@every ") and (nanos := nanoseconds_in(schedule[len("@every ") :])) is not None:
-        return (after // SECOND + max(nanos // 10**9, 1)) * SECOND
     try:
-        found = _next_match(_NAMED.get(schedule, schedule), datetime.fromtimestamp(after // SECOND, zone))
-    except (CronSimError, OverflowError, ValueError):
-        raise spec.invalid("schedule", "must be a cron schedule with five fields") from None
+        parsed = cron_schedule(schedule)
+        if parsed.every_s:
+            return (after // SECOND + parsed.every_s) * SECOND
+        found = _next_match(parsed, datetime.fromtimestamp(after // SECOND, zone))
+    except (OverflowError, ValueError) as error:
+        raise spec.invalid("schedule", str(error)) from None
     return None if found is None else int(found.timestamp()) * SECOND
 
 
@@ -95,7 +86,7 @@ def _schedule_and_zone(spec: Section) -> tuple[str, tzinfo]:
     schedule, name, field = spec.text("schedule"), spec.text("timeZone"), "timeZone"
     if not schedule:
         raise ValueError("spec.schedule: Required value")
-    if found := _WITH_ZONE.fullmatch(schedule):
+    if found := WITH_ZONE.fullmatch(schedule):
         schedule, name, field = found[2], found[1], "schedule"
     try:
         return schedule, ZoneInfo(name) if name else UTC
@@ -103,22 +94,10 @@ def _schedule_and_zone(spec: Section) -> tuple[str, tzinfo]:
         raise spec.invalid(field, "this machine does not know the time zone") from None
 
 
-def _next_match(schedule: str, after: datetime) -> datetime | None:
-    """cronsim follows Debian's cron, so the schedule is rewritten where Kubernetes differs from that."""
-    minute, hour, day, month, weekday = schedule.replace("?", "*").split()
-    # `1/2` ends on Saturday, and not on a second Sunday with the number 7.
-    weekday = re.sub(r"(?<![\w-])(\w+)/", r"\1-6/", weekday)
-    weekday = re.sub(r"(?i)\b(?:6|sat)-6/\d+", "6", weekday)
-    # The field for seconds turns off Debian's rule to make up for a run in an hour that the clock skips.
-    fields = f"0 {minute} {hour} {_days(day, '1-31')}"
-    CronSim(f"{fields} * {weekday}", after)
-    CronSim(f"* * * {month} *", after)
+def _next_match(schedule: CronSchedule, after: datetime) -> datetime | None:
+    fields = ("*" if values is None else ",".join(map(str, values)) for values in schedule.fields)
     try:
-        return next(CronSim(f"{fields} {month} {_days(weekday, '0-6')}", after), None)
+        # The field for seconds turns off Debian's rule to make up for a run in an hour that the clock skips.
+        return next(CronSim(f"0 {' '.join(fields)}", after), None)
     except CronSimError:
-        return None  # each field is valid, as tried above, so no month has that day
-
-
-def _days(field: str, every: str) -> str:
-    """Either field of days may match, unless one is a star. For Kubernetes, `*/2` is no star."""
-    return "*" if {"*", "*/1"}.intersection(field.split(",")) else field.replace("*", every)
+        return None  # each field is valid, so no month has that day

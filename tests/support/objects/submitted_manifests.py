@@ -39,6 +39,10 @@ def volume(**source):
     return {f"{POD}.volumes": [{"name": "data", **source}], **MOUNT}
 
 
+def in_units(divisor):
+    return {"resourceFieldRef": {"containerName": "main", "resource": "limits.memory", "divisor": divisor}}
+
+
 RICH = {
     **volume(ephemeral={"volumeClaimTemplate": {"spec": CLAIM}}),
     f"{MAIN}.ports": [{"containerPort": 80}],
@@ -98,6 +102,17 @@ NEW = [
     ("Job", {"metadata.name": "a" * 64}, "metadata.name"),
     ("Job", {"apiVersion": "batch/v1beta1"}, "apiVersion"),
     ("CronJob", {"spec.schedule": "* * *"}, "spec.schedule"),
+    ("CronJob", {"spec.schedule": "0 24 * * *"}, "spec.schedule"),
+    ("CronJob", {"spec.schedule": "0 0 * * 7"}, "spec.schedule"),
+    ("CronJob", {"spec.schedule": "@every 1d"}, "spec.schedule"),
+    ("CronJob", {"spec.schedule": "0 0 30 feb ?", "spec.timeZone": "Asia/Tokyo"}, None),
+    *(("CronJob", {"spec.timeZone": name}, "spec.timeZone") for name in ("", "Local", "PST", "asia/tokyo")),
+    ("Job", volume(emptyDir={"medium": "Memory", "sizeLimit": "16Gi"}), None),
+    ("Job", volume(emptyDir={"sizeLimit": "16GB"}), "emptyDir.sizeLimit"),
+    ("Job", volume(emptyDir={"sizeLimit": "-1"}), "emptyDir.sizeLimit"),
+    ("Job", volume(downwardAPI={"items": [{"path": "a", **in_units("1MB")}]}), "divisor"),
+    ("Job", {f"{MAIN}.env": [{"name": "A", "valueFrom": in_units("1Mi")}]}, None),
+    ("Job", {f"{MAIN}.env": [{"name": "A", "valueFrom": in_units("1MB")}]}, "divisor"),
     ("Deployment", {"spec.selector": None}, "spec.selector"),
     ("Deployment", {"spec.selector": {}}, "spec.selector"),
     ("ReplicaSet", {"spec.selector.matchLabels.app": "b"}, "template.metadata.labels"),

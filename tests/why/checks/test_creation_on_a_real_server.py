@@ -7,10 +7,13 @@ from random import Random
 
 import pytest
 
+from ganger.domain.admission.jobs import new_zone_faults
 from ganger.domain.creation.pod_security import ENFORCE, violations
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.workloads.creation.manifest_faults import manifest_faults
 from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
@@ -308,6 +311,27 @@ def test_whatif_refuses_the_new_objects_that_the_server_refuses(server):
         assert answer.is_success == (field is None), (kind, changes, answer.text)
         if answer.is_success:
             check_manifest(answer.json())  # as `kubectl get` prints it
+
+
+def test_whatif_takes_the_schedules_that_the_server_takes(server):
+    random, taken = Random(1), set()
+    words = "* ? 0 1 6 7 12 13 23 24 31 32 59 60 +1 jan DEC sun Sat L x".split()
+    for _ in range(rounds(100, ci=600)):
+        fields = ["*"] * 5
+        parts = (random.choice(words) + random.choice("--//,") for _ in range(random.randint(1, 3)))
+        fields[random.randrange(5)] = "".join(parts)[: None if random.random() < 0.1 else -1]
+        manifest = submitted.manifest("CronJob", {"spec.schedule": " ".join(fields)})
+        answer = server.client.post(f"{_path_of(manifest)}?dryRun=All", json=manifest)
+        assert answer.is_success != any(manifest_faults(manifest, READER_OF)), (fields, answer.text)
+        taken.add(answer.is_success)
+    assert taken == {True, False}
+
+
+def test_only_a_schedule_that_has_a_time_zone_may_keep_it(server):
+    manifest = submitted.manifest("CronJob", {"spec.schedule": "CRON_TZ=UTC 0 0 * * *"})
+    assert "cannot use TZ" in server.client.post(f"{_path_of(manifest)}?dryRun=All", json=manifest).text
+    assert [each.field for each in new_zone_faults(manifest, {})] == ["spec.schedule"]
+    assert not any(new_zone_faults(manifest, manifest))
 
 
 def test_whatif_refuses_the_edits_that_the_server_refuses(server):

@@ -1,0 +1,210 @@
+"""What an API server would refuse of a job as its user wrote it, or of the Jobs and Pods made of it.
+
+The declaration of a kind tells where its templates are. An operator can complete a Pod template, so what such
+a template lacks is no fault, but a reason to doubt. Source: Kubernetes 1.34; the defaults of JobSet 0.12.
+"""
+
+import re
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import replace
+from functools import reduce
+from operator import getitem
+from typing import Any, Final, NamedTuple, TypeVar
+
+from ganger.domain.admission import faults
+from ganger.domain.admission.api_types import apps, batch
+from ganger.domain.admission.api_types.core import Pod, PodTemplateSpec
+from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, as_plain
+from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, meta_faults
+from ganger.domain.admission.api_types.opaque_fields import unknown_in_opaque
+from ganger.domain.admission.api_types.structs import Struct, unknown_fields
+from ganger.domain.admission.apps import deployment_faults, set_faults, stateful_set_faults
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.admission.jobs import INDEXED, cron_job_faults, job_faults, job_spec_faults
+from ganger.domain.admission.placeholders import values_in
+from ganger.domain.admission.templates import pod_of, runtime_faults, template_faults
+from ganger.domain.errors import FieldError
+from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.quantities import parse_quantity
+from ganger.domain.workloads.jobs.manifests import dotted
+from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
+from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
+from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
+from ganger.domain.workloads.kept.declaration import Fields, Value
+
+_S = TypeVar("_S", bound=Struct)
+_Readers = Mapping[str, JobReader]
+
+_NEWER: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")
+"""Fields behind the gates VolumeBindMountOptions and PodDefaultNetwork, which the structs do not have."""
+_BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
+    "CronJob.batch": (batch.CronJob, cron_job_faults),
+    "DaemonSet.apps": (apps.DaemonSet, set_faults),
+    "Deployment.apps": (apps.Deployment, deployment_faults),
+    "Job.batch": (batch.Job, job_faults),
+    "Pod": (Pod, lambda pod: runtime_faults(pod.asked)),  # the cluster that admits it checks the rest
+    "ReplicaSet.apps": (apps.ReplicaSet, set_faults),
+    "StatefulSet.apps": (apps.StatefulSet, stateful_set_faults),
+}
+_QUANTITY: Final = re.compile(
+    r"\.(?:(?:\w*[rR]esources\w*\.(?:requests|limits)|minResources)\..+"
+    r"|emptyDir\.sizeLimit|resourceFieldRef\.divisor)$"
+)
+_FILLED_IN: Final = re.compile(
+    r"\.(?:containers|restartPolicy|\w*[cC]ontainers\[\d+\]\.(?:image|name|resources\.limits)"
+    r"|volumeMounts\[\d+\]\.name)$"
+)
+"""The fields of a Pod template that an operator or a LimitRange can set, and mounts of added volumes."""
+_CLAIM_NAME: Final = re.compile(r"\.volumeClaim\w+\[.*\.metadata\.name$")
+
+
+class WrittenTemplate(NamedTuple):
+    """The template of a Pod or, if `is_of_job`, of a Job, at `path` in a manifest."""
+
+    path: FieldPath
+    fields: Any
+    is_of_job: bool = False
+
+
+def manifest_faults(manifest: Mapping[str, Any], readers: _Readers) -> Faults:
+    """Yield the errors of a Pod or a job, and of the objects that it wraps."""
+    kind = qualified_kind(manifest)
+    if kind not in _BUILT_IN and kind not in readers:
+        return
+    found = [fault for fault, is_certain in _faults(manifest, readers) if is_certain]
+    yield from found or _quantity_faults(manifest)
+
+
+def left_to_operator(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
+    """Yield a clause for each fault of a template that its operator may mend."""
+    for fault, is_certain in _faults(manifest, readers):
+        if not is_certain:
+            yield f"its Pods are refused unless its operator mends this: {fault}"
+
+
+def _faults(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[tuple[FieldError, bool]]:
+    for path, each in _objects_in(manifest):
+        if (kind := qualified_kind(each)) in _BUILT_IN and not (path and kind == POD.name):
+            yield from ((_below(path, fault), True) for fault in _built_in_faults(each))
+            continue
+        claimed = {str(name) for at, *_, name in values_in(each) if _CLAIM_NAME.search(at)}
+        for template in _own_templates(each, readers, path):
+            for fault in _template_faults(template, claimed):
+                is_certain = template.is_of_job or not _is_left_open(fault)
+                yield _below(template.path, fault), is_certain or kind == POD.name
+
+
+def _is_left_open(fault: FieldError) -> bool:
+    is_wrong_value = fault.reason in ("FieldValueInvalid", "FieldValueDuplicate", "FieldValueForbidden")
+    return not is_wrong_value and _FILLED_IN.search(fault.field) is not None
+
+
+def _objects_in(manifest: Mapping[str, Any]) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
+    """Yield `manifest`, and the whole objects in it, such as the components of an AppWrapper."""
+    yield (), manifest
+    yield from _objects_below(manifest, (), lambda each: {"apiVersion", "kind", "spec"} <= each.keys())
+
+
+def _objects_below(
+    value: Any, path: FieldPath, is_wanted: Callable[[Mapping[str, Any]], bool]
+) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
+    """Yield the wanted values of the fields called `template`."""
+    items = (
+        value.items() if isinstance(value, Mapping) else enumerate(value if isinstance(value, list) else ())
+    )
+    for step, inner in items:
+        if step == "template" and isinstance(inner, Mapping) and is_wanted(inner):
+            yield (*path, step), inner
+        elif step not in ("containers", "status"):
+            yield from _objects_below(inner, (*path, step), is_wanted)
+
+
+def _own_templates(whole: Mapping[str, Any], readers: _Readers, path: FieldPath) -> Iterator[WrittenTemplate]:
+    if (kind := qualified_kind(whole)) in readers:
+        yield from _declared_templates(whole, readers[kind].declared.kept, path)
+    elif kind == POD.name:
+        yield WrittenTemplate(path, {part: whole.get(part) for part in ("metadata", "spec")})
+    else:
+        found = _objects_below(whole, path, _has_containers)
+        yield from (WrittenTemplate(*each) for each in found)
+
+
+def _has_containers(template: Mapping[str, Any]) -> bool:
+    return isinstance(spec := template.get("spec"), Mapping) and "containers" in spec
+
+
+def _declared_templates(
+    value: Any, kept: Fields | Value | None, path: FieldPath, *, is_top: bool = True
+) -> Iterator[WrittenTemplate]:
+    if isinstance(value, list):
+        for index, item in enumerate(value):
+            yield from _declared_templates(item, kept, (*path, index), is_top=False)
+    elif kept is Value.POD_TEMPLATE and value:
+        yield WrittenTemplate(path, value)
+    elif isinstance(kept, Mapping) and isinstance(value, Mapping):
+        if not is_top and kept.get("spec") == JOB_SPEC:
+            yield WrittenTemplate(path, value, is_of_job=True)
+            return
+        for name, inner in value.items():
+            yield from _declared_templates(inner, kept.get(name, kept.get("*")), (*path, name), is_top=False)
+
+
+def _template_faults(template: WrittenTemplate, claimed: Collection[str]) -> Faults:
+    if not template.is_of_job:
+        return _read(
+            PodTemplateSpec, template.fields, lambda made: template_faults("", pod_of(made), claimed)
+        )
+    return _read(batch.JobTemplateSpec, template.fields, lambda made: _replicated_job_faults(made, claimed))
+
+
+def _replicated_job_faults(template: batch.JobTemplateSpec, claimed: Collection[str]) -> Faults:
+    spec = template.spec or batch.JobSpec()
+    spec.completion_mode = spec.completion_mode or INDEXED
+    if spec.template is not None and spec.template.spec is not None:
+        spec.template.spec.restart_policy = spec.template.spec.restart_policy or "OnFailure"
+    return job_spec_faults("spec", spec, pod_of(spec.template), claimed)
+
+
+def _built_in_faults(manifest: Mapping[str, Any]) -> Faults:
+    struct, faults_in = _BUILT_IN[qualified_kind(manifest)]
+    group, slash, version = str(manifest.get("apiVersion")).rpartition("/")
+    if version != "v1":
+        return [faults.not_supported("apiVersion", manifest.get("apiVersion"), [f"{group}{slash}v1"])]
+
+    def check(made: Object) -> Faults:
+        made.meta.namespace = made.meta.namespace or DEFAULT_NAMESPACE
+        return [*(() if struct is Pod else meta_faults(POD, made.meta)), *faults_in(made)]
+
+    return _read(struct, {field: value for field, value in manifest.items() if field != "status"}, check)
+
+
+def _read(struct: type[_S], value: Any, check: Callable[[_S], Faults]) -> Faults:
+    """Return the wrong types in `value`, else its unknown fields, else what `check` finds."""
+    try:
+        made = struct.read(value)
+    except WrongTypes as wrong:
+        return [_wrong_type(value, each) for each in wrong.faults]
+    paths = (*unknown_fields(made), *unknown_in_opaque(made))
+    rule = "unknown field: check its spelling and its indentation"
+    return [faults.forbidden(path, rule) for path in sorted(paths) if not _NEWER.search(path)] or check(made)
+
+
+def _wrong_type(manifest: Any, fault: TypeFault) -> FieldError:
+    value = as_plain(reduce(getitem, fault.path, manifest))
+    shown = "{...}" if isinstance(value, dict) else "[...]" if isinstance(value, list) else value
+    return faults.invalid(dotted(fault.path), shown, fault.rule)
+
+
+def _quantity_faults(manifest: Mapping[str, Any]) -> Faults:
+    """Yield the errors in quantities that no struct has read. Argo fills in those with braces itself."""
+    for path, _, field, value in values_in(manifest, ("annotations", "managedFields", "status")):
+        if value is not None and _QUANTITY.search(path) and "{{" not in (text := str(value).strip()):
+            try:
+                if parse_quantity(text) < 0 and field == "sizeLimit":
+                    yield faults.invalid(path, text, "must not be negative")
+            except ValueError as error:
+                yield faults.invalid(path, text, str(error))
+
+
+def _below(path: FieldPath, fault: FieldError) -> FieldError:
+    return replace(fault, field=".".join(filter(None, (dotted(path), fault.field.removeprefix(".")))))
