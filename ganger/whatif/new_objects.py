@@ -28,6 +28,7 @@ from ganger.whatif.kueue_turns import case_in
 from ganger.whatif.made_objects import stops_or_doubts, with_pods
 from ganger.whatif.manifest_checks import refuse
 from ganger.whatif.submissions import Submission
+from ganger.whatif.unchecked import unchecked_queues
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
@@ -69,7 +70,7 @@ def _pass_kueue_webhook(fork: Fork, job: RequestOutcome) -> None:
     """Raises BadRequest if the webhook would refuse the job."""
     declared, state = READER_OF[job.kind.qualified].declared, fork.state
     stored = state.read_objects[declared.name][job.key]
-    if (labelled := kueue.in_default_queue(state, stored.manifest)) is not None:
+    if (labelled := kueue.with_queue_labels(state, stored.manifest, job.object or {}, READER_OF)) is not None:
         edit = read_edit(state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid)
         fork.cluster.append(edit, actor=USER)
     if has_queues(state):
@@ -84,21 +85,18 @@ def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Man
     if refusals := _refusals(case):
         return Submission(ref, refusals, 1, "", assumed=assumed)
     pod = as_created(state, ref.namespace, written)
-    if (labelled := kueue.in_default_queue(state, pod)) is not None:
-        pod, assumed = labelled, (kueue.IN_DEFAULT_QUEUE, *assumed)
-    queue = kueue.queue_of(pod)
-    if queue and has_queues(state):
+    if (labelled := kueue.with_queue_labels(state, pod, pod, {})) is not None:
+        pod, assumed = labelled, (*kueue.assumed_labels(labelled, pod), *assumed)
+    if kueue.queue_of(pod) and has_queues(state):
         gate(kueue.gated(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
     made = with_pods(case, pod, [pod], 1)
-    doubt = (
-        f"no ClusterQueue was read, so it is not known whether Kueue admits it to {queue}" if queue else ""
-    )
     findings = made.findings
     if made.blocked is None:
         fork.cluster.append(made.events, actor=USER)
         findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
-    return Submission(ref, findings, 1, made.doubt or doubt, assumed=assumed, blocked=made.blocked)
+    doubt = made.doubt or next(unchecked_queues(made.blocked or case_in(fork, ref), pod, is_queued=False), "")
+    return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=made.blocked)
 
 
 def _is_lasting(finding: Finding) -> bool:

@@ -170,7 +170,7 @@ def submitted(
         roles, needed = queue.roles, queue.needed
     assumed = tuple(assumptions_about(case, written))
     if queue is not None and not queue.admits:
-        if may_use_several_flavors(case, findings):
+        if may_use_several_flavors(case, findings, written):
             findings = [each for each in findings if each.stage is not Stage.QUEUE]
             queue = queue._replace(
                 doubt="no flavor has quota for all its Pods, but Kueue admits them one by one"
@@ -185,7 +185,7 @@ def submitted(
     if made.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
     findings += (each for each in made.findings if each not in findings)
-    doubts = made.doubt, *doubts_about(case, written, is_queued=queue is not None)
+    doubts = made.doubt, *doubts_about(case_in(fork, ref), written, is_queued=queue is not None)
     return Submission(
         ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=made.blocked
     )

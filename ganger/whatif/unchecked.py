@@ -5,31 +5,22 @@ from typing import Any
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
-from ganger.domain.workloads.controllers.kueue import (
-    DEFAULT_QUEUE,
-    IN_DEFAULT_QUEUE,
-    has_default_queue,
-    queue_of,
-)
+from ganger.domain.workloads.controllers.gangs import queues_of
+from ganger.domain.workloads.controllers.kueue import assumed_labels, is_admitted_in_parts, queue_of
+from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.creation.manifest_faults import left_to_operator
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.queues.kueue.job_workloads import queue_named_by
+from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 
 
 def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
-    top = case.job.parts[0] if case.job.parts else None
-    if (
-        top is not None
-        and written is not None
-        and queue_named_by(top) == DEFAULT_QUEUE
-        and not queue_of(written)
-    ):
-        yield IN_DEFAULT_QUEUE
+    if written is not None:
+        yield from assumed_labels(_stored(case), written)
     specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
     yield from dict.fromkeys(sentence for spec in specs for sentence in assumptions(case.state, spec))
 
@@ -39,25 +30,35 @@ def doubts_about(case: Case, written: Mapping[str, Any] | None, *, is_queued: bo
     if not case.job.parts:
         return
     top = case.job.parts[0]
-    if not is_queued and (named := queue_named_by(top)):
-        yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {named}"
-    elif not is_queued and written is not None and top.ref.kind == "CronJob":
-        of_jobs = queue_of(Section(written).at("spec", "jobTemplate").fields)
-        if named := of_jobs or (DEFAULT_QUEUE if has_default_queue(case.state, top.ref.namespace) else ""):
-            yield f"its Jobs go to the LocalQueue {named}, which is checked only for a Job"
+    yield from unchecked_queues(case, written or _stored(case), is_queued=is_queued)
     if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
         yield "its PodGroup is made from the Workload of another object, which was not checked"
     yield from top.facts.unchecked if top.facts else ()
     yield from left_to_operator(written or {}, READER_OF)
 
 
-def may_use_several_flavors(case: Case, findings: Iterable[Finding]) -> bool:
-    """Each Pod of a Deployment has a Workload of its own, but the checks make one for all of them."""
-    if (
-        case.ref.kind != "Deployment"
-        or (case.job.wanted or 0) < 2
-        or (queued := queued_workload(case)) is None
-    ):
+def unchecked_queues(case: Case, written: Mapping[str, Any], *, is_queued: bool) -> Iterator[str]:
+    """Yield a clause for each queue that a job names, and that neither Kueue nor its PodGroup has used."""
+    if (of_kueue := queue_of(_stored(case) or written)) and not is_queued:
+        yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {of_kueue}"
+    for named in named_queues(written):
+        if not (
+            of_kueue if named.key == QUEUE_LABEL else named.name in queues_of(case.state, case.job.groups)
+        ):
+            yield f"it names the queue {named.name} in {named.path}, and that queue was not checked"
+
+
+def may_use_several_flavors(
+    case: Case, findings: Iterable[Finding], written: Mapping[str, Any] | None
+) -> bool:
+    """Return whether a refusal may be wrong, since the checks make one Workload where Kueue makes several."""
+    is_in_parts = is_admitted_in_parts(_stored(case), written or _stored(case))
+    if not is_in_parts or (case.job.wanted or 0) < 2 or (queued := queued_workload(case)) is None:
         return False
     has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
     return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
+
+
+def _stored(case: Case) -> Mapping[str, Any]:
+    """Return the object of the job; an empty one for a single Pod."""
+    return (case.job.parts[0].manifest if case.job.parts else None) or {}

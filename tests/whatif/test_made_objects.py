@@ -35,6 +35,13 @@ def single(name, gpus, *, scheduler=None, **metadata):
     return thing("v1", "Pod", name, spec_of(gpus, schedulerName=scheduler), **metadata)
 
 
+def ray_cluster(of_head=(), of_worker=(), *, scheduler=None, **metadata):
+    spec = spec_of(1, **({"schedulerName": scheduler} if scheduler else {}))
+    head, worker = ({"template": {"metadata": dict(each), "spec": spec}} for each in (of_head, of_worker))
+    groups = {"headGroupSpec": head, "workerGroupSpecs": [{"groupName": "w", "replicas": 1, **worker}]}
+    return thing("ray.io/v1", "RayCluster", "ray", groups, **metadata)
+
+
 def cluster_of(*objects, gpus=8):
     """Two racks with one node each. A Pod of each scheduler shows that it runs."""
     nodes = [node(f"n{each}", cpu="64", gpu=gpus, labels={"rack": f"r{each}"}) for each in range(2)]
@@ -195,15 +202,39 @@ def test_a_single_pod_passes_the_resource_quota_and_the_queue_of_its_scheduler(s
             [], single("a", 1, labels={QUEUE: "main"}), "no ClusterQueue was read", id="unread queues"
         ),
         pytest.param(
-            kueue(0, "default"),
-            thing(
-                "batch/v1",
-                "CronJob",
-                "c",
-                {"schedule": "* * * * *", "jobTemplate": {"spec": job(1, 1)["spec"]}},
+            [], job(1, 1, of_pods={"labels": {QUEUE: "main"}}), "admits it to main", id="of a template"
+        ),
+        pytest.param(
+            volcano_queues(0),
+            ray_cluster(labels={"volcano.sh/queue-name": "small"}),
+            "queue small",
+            id="the operator may choose Volcano",
+        ),
+        pytest.param([], job(1, 1, of_pods={"labels": {"queue": "root.a"}}), "queue root.a", id="YuniKorn"),
+        pytest.param(
+            [], single("a", 1, labels={"yunikorn.apache.org/queue": "a"}), "queue a", id="a single Pod"
+        ),
+        pytest.param(
+            [kai_queue("a")],
+            ray_cluster(
+                *({"labels": {"kai.scheduler/queue": each}} for each in "ab"), scheduler="kai-scheduler"
             ),
-            "LocalQueue default",
-            id="a CronJob",
+            "queue b",
+            id="the second of two",
+        ),
+        pytest.param(
+            kueue(8), ray_cluster({}, {"labels": {QUEUE: "main"}}), "queue main", id="of only some Pods"
+        ),
+        pytest.param(
+            [],
+            thing(
+                "sparkoperator.k8s.io/v1beta2",
+                "SparkApplication",
+                "s",
+                {"batchSchedulerOptions": {"queue": "a"}},
+            ),
+            "queue a",
+            id="a field",
         ),
     ],
 )
@@ -261,6 +292,74 @@ def deployment(replicas, gpus, **metadata):
     template = {"metadata": {"labels": {"app": "a"}}, "spec": spec_of(gpus, restartPolicy="Always")}
     spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "a"}}, "template": template}
     return thing("apps/v1", "Deployment", "a", spec, **metadata)
+
+
+def naming_queue(place, labels):
+    """Return a job with 2 Pods of 1 GPU that has `labels` only at `place`."""
+    inner = {"metadata": {"labels": labels}, "spec": job(2, 1)["spec"]}
+    service = deployment(2, 1)
+    service["spec"]["template"]["metadata"]["labels"] |= labels
+    components = [{"template": job(2, 1, of_job={"labels": labels})}]
+    return {
+        "Deployment": service,
+        "Job": job(2, 1, of_job={"labels": {"a": "b"}}, of_pods={"labels": labels}),
+        "RayCluster": ray_cluster({"labels": labels}, {"labels": labels}),
+        "CronJob": thing("batch/v1", "CronJob", "c", {"schedule": "* * * * *", "jobTemplate": inner}),
+        "JobSet": thing(
+            "jobset.x-k8s.io/v1alpha2", "JobSet", "s", {"replicatedJobs": [{"name": "a", "template": inner}]}
+        ),
+        "AppWrapper": thing("workload.codeflare.dev/v1beta2", "AppWrapper", "w", {"components": components}),
+    }[place]
+
+
+@pytest.mark.parametrize("place", ["Deployment", "Job", "RayCluster", "CronJob", "JobSet", "AppWrapper"])
+@pytest.mark.parametrize(
+    ("labels", "local_queue", "quota", "expected"),
+    [
+        ({QUEUE: "main"}, "main", 2, (True, None)),
+        ({QUEUE: "main"}, "main", 1, (False, "queue.quotaExceeded")),
+        ({QUEUE: "other"}, "main", 2, (False, "queue.objectMissing")),
+        ({}, "default", 1, (False, "queue.quotaExceeded")),
+        ({"queue": "mails"}, "main", 1, (True, None)),
+    ],
+)
+def test_the_local_queue_of_the_templates_is_checked(submit, place, labels, local_queue, quota, expected):
+    objects = kueue(quota, local_queue)
+    (covering,) = objects[1]["spec"]["resourceGroups"]
+    covering["coveredResources"] += ["cpu", "memory"]
+    covering["flavors"][0]["resources"] += [
+        {"name": each, "nominalQuota": "9G"} for each in ("cpu", "memory")
+    ]
+    assert verdict(submit(cluster_of(*objects), naming_queue(place, labels))) == expected
+
+
+def test_the_queue_of_its_pods_does_not_resume_a_job(submit):
+    manifest = naming_queue("Job", {QUEUE: "main"})
+    manifest["spec"]["suspend"] = True
+    assert verdict(submit(cluster_of(*kueue(8)), manifest)) == (False, "controller.suspended")
+
+
+@pytest.mark.parametrize(("capability", "expected"), [(1, (False, "queue.overLimit")), (2, (None, None))])
+def test_the_queue_that_a_job_names_for_its_operator_is_asked(submit, capability, expected):
+    manifest = ray_cluster(scheduler="volcano", labels={"volcano.sh/queue-name": "small"})
+    assert verdict(submit(cluster_of(*volcano_queues(capability)), manifest)) == expected
+
+
+@pytest.mark.parametrize("manifest", [job(1, 8), single("train", 8)], ids=["Job", "Pod"])
+@pytest.mark.parametrize(("name", "starts"), [("default", [False, True]), ("high", [True, False])])
+def test_a_job_without_a_priority_class_gets_the_class_default(submit, manifest, name, starts):
+    classes = (
+        thing(KUEUE, "WorkloadPriorityClass", each, namespace="") | {"value": value}
+        for each, value in ((name, 9), ("low", 1))
+    )
+    labels = {QUEUE: "main", "kueue.x-k8s.io/priority-class": "low"}
+    low, plain = (
+        manifest | {"metadata": {"name": each, "labels": own}}
+        for each, own in (("a", labels), ("b", {QUEUE: "main"}))
+    )
+    found = submit(cluster_of(*kueue(8), *classes), low, plain)
+    assert [each.starts for each in found] == starts
+    assert ["Kueue 0.20" in "".join(each.assumed) for each in found] == [False, name == "default"]
 
 
 def test_the_pods_of_a_cron_job_count_once(submit):

@@ -6,12 +6,15 @@ started only when all the Pods that it needs have passed. So here one group has 
 Sources: Volcano, createOrUpdatePodGroup and buildPodGroupFromPod; KAI, the default plugin of the podgrouper.
 """
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.quota.gang_queues import summed
+from ganger.domain.state.objects import Group
+from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.foreign.kai import KAI_GROUP, Kai
 from ganger.domain.workloads.foreign.volcano import VOLCANO_GROUP, Volcano
 from ganger.domain.workloads.jobs.manifests import Section
@@ -20,11 +23,18 @@ from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.kept.required_topologies import KAI_PLACEMENT
 from ganger.domain.workloads.queues.kai import NODE_POOL
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.domain.workloads.read_kinds.objects import object_of
 
 _VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 _WITHOUT_OPERATOR: Final = frozenset(
     {"CronJob.batch", "Deployment.apps", "Job.batch", "Pod", "ReplicaSet.apps", "StatefulSet.apps"}
 )
+_FOR_OPERATORS: Final = (
+    "labels.volcano.sh/queue-name",
+    "schedulingPolicy.queue",
+    "batchSchedulerOptions.queue",
+)
+"""Where a job of Ray, Kubeflow or Spark tells its operator the Queue of its PodGroup."""
 _KAI_PRIORITIES: Final = {"Deployment": "inference", "Notebook": "build"}
 
 
@@ -51,7 +61,8 @@ def with_gang(
     if kind == _VOLCANO_JOB or schedulers <= Volcano.schedulers:
         group, naming = _of_volcano(job, pods, minimum), VOLCANO_GROUP
         if kind not in (_VOLCANO_JOB, *_WITHOUT_OPERATOR):
-            doubt = "it is not known which PodGroup its operator makes for Volcano, and in which Queue"
+            queue = group["spec"].get("queue", "default")
+            doubt = f"it is not known which PodGroup its operator makes for Volcano's Queue {queue}"
     elif schedulers <= Kai.schedulers:
         group, naming = _of_kai(job, pods[0], minimum, classes), KAI_GROUP
     else:
@@ -66,6 +77,14 @@ def in_queue(group: Manifest) -> Manifest:
         if qualified_kind(group) == VOLCANO_POD_GROUP.name
         else group
     )
+
+
+def queues_of(state: State, groups: Iterable[Group]) -> set[str]:
+    """Return the Queues of those `groups` that are PodGroups of Volcano or KAI."""
+    found = (
+        object_of(state, kind, each.key) for each in groups for kind in (VOLCANO_POD_GROUP, KAI_POD_GROUP)
+    )
+    return {Section(each).at("spec").text("queue") or "default" for each in found if each}
 
 
 def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:
@@ -86,7 +105,9 @@ def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) 
     else:
         pod = Section(pods[0])
         notes = pod.at("metadata", "annotations")
-        spec["queue"] = notes.text("scheduling.volcano.sh/queue-name")
+        named = (each.name for each in named_queues(job) if each.path.endswith(_FOR_OPERATORS))
+        of_operator = "" if qualified_kind(job) in _WITHOUT_OPERATOR else next(named, "")
+        spec["queue"] = of_operator or notes.text("scheduling.volcano.sh/queue-name")
         spec["priorityClassName"] = pod.at("spec").text("priorityClassName")
         mode, tier = (notes.text(f"volcano.sh/network-topology-{each}") for each in ("mode", "highest-tier"))
         if mode or tier:

@@ -1,29 +1,33 @@
 """What Kueue's webhooks do to a new job or Pod, and the Workload that it makes for Pods without a job.
 
-Source: Kueue 0.19, ApplyDefaultLocalQueue, the Pod webhook, and the default configuration of its manager.
+Source: Kueue 0.20, jobframework/defaults.go, the Pod webhook, and the default configuration of its manager.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import accumulate
+from operator import getitem
 from typing import Any, Final
 
 from ganger.domain.admission import faults
+from ganger.domain.admission.placeholders import values_in
 from ganger.domain.errors import FieldError
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
+from ganger.domain.workloads.controllers.named_queues import named_queues
+from ganger.domain.workloads.creation.manifest_faults import pod_template_paths
 from ganger.domain.workloads.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
+from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.kept.declaration import MIN_PARALLELISM
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 
 DEFAULT_QUEUE: Final = "default"
-IN_DEFAULT_QUEUE: Final = (
-    "It names no queue, so it is assumed that Kueue puts it into the LocalQueue default."
-)
+_DEFAULT_CLASS: Final = "default"
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 _MANAGED_KINDS: Final = frozenset(
     """AppWrapper.workload.codeflare.dev Deployment.apps Job.batch JobSet.jobset.x-k8s.io
@@ -46,14 +50,70 @@ def is_managed_kind(manifest: Mapping[str, Any]) -> bool:
     return qualified_kind(manifest) in _MANAGED_KINDS
 
 
-def in_default_queue(state: State, manifest: Mapping[str, Any]) -> Manifest | None:
-    """A new object with the label that the webhook gives it; None if it gets none."""
-    metadata = manifest["metadata"]
-    if queue_of(manifest) or metadata.get("ownerReferences") or not is_managed_kind(manifest):
+def with_queue_labels(
+    state: State, new: Mapping[str, Any], written: Mapping[str, Any], readers: Mapping[str, JobReader]
+) -> Manifest | None:
+    """Return a `new` job or Pod with the queue and priority class that Kueue gives it; None for no change.
+
+    If only the templates of the job as `written` name a queue, Kueue admits the Jobs or Pods that are made of
+    them. These need the same quota as the whole job, so the job gets their labels here.
+    """
+    metadata, labels = new["metadata"], _queue_labels(new)
+    if metadata.get("ownerReferences"):
         return None
-    if not has_default_queue(state, metadata["namespace"]):
-        return None
-    return _labelled(manifest, QUEUE_LABEL, DEFAULT_QUEUE)
+    has_default = has_default_queue(state, metadata["namespace"])
+    if QUEUE_LABEL not in labels and has_default and is_managed_kind(new):
+        labels[QUEUE_LABEL] = DEFAULT_QUEUE
+    elif (reader := readers.get(qualified_kind(new))) and (QUEUE_LABEL not in labels or _makes_jobs(new)):
+        paths = () if reader.facts(written).suspended else pod_template_paths(written, readers)
+        of_parts = [_labels_on_way(written, path, has_default=has_default) for path in paths]
+        if of_parts and all(each == of_parts[0] for each in of_parts):
+            labels |= of_parts[0]
+    if QUEUE_LABEL in labels and _DEFAULT_CLASS in kueue_reading(state).priorities:
+        labels.setdefault(PRIORITY_LABEL, _DEFAULT_CLASS)
+    return None if labels == _queue_labels(new) else _labelled(new, labels)
+
+
+def assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a sentence for each label of Kueue that a job has, and that its user has not `written` there."""
+    given = {value for *_, key, value in values_in(written) if key == PRIORITY_LABEL}
+    if (queue := queue_of(labelled)) and queue != queue_of(written):
+        if queue in (each.name for each in named_queues(written)):
+            yield f"Only its templates name the LocalQueue {queue}. It is assumed that Kueue queues its Pods."
+        else:
+            yield "It names no queue, so it is assumed that Kueue puts it into the LocalQueue default."
+    if _queue_labels(labelled).get(PRIORITY_LABEL) == _DEFAULT_CLASS and _DEFAULT_CLASS not in given:
+        yield (
+            "It names no WorkloadPriorityClass, so it is assumed that it gets the class default, "
+            "as it does since Kueue 0.20."
+        )
+
+
+def is_admitted_in_parts(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> bool:
+    """Return whether Kueue makes several Workloads for a job, such as one for each Pod of a Deployment."""
+    is_of_parts = queue_of(labelled) not in (queue_of(written), DEFAULT_QUEUE) and not _makes_jobs(labelled)
+    return is_of_parts or qualified_kind(labelled) == "Deployment.apps"
+
+
+def _makes_jobs(job: Mapping[str, Any]) -> bool:
+    """Return whether Kueue ignores `job`, and sees each of its runs as a new Job."""
+    return qualified_kind(job) == "CronJob.batch"
+
+
+def _labels_on_way(job: Mapping[str, Any], path: FieldPath, *, has_default: bool) -> dict[str, str]:
+    """Return the labels of the outermost part on `path` that has a queue. Kueue ignores those below it."""
+    whole: Any = job
+    for part in accumulate(path, getitem, initial=whole):
+        if part is not job and isinstance(part, dict) and QUEUE_LABEL in (labels := _queue_labels(part)):
+            return labels
+        if has_default and _makes_jobs(job) and part is job["spec"]["jobTemplate"]:
+            return {**_queue_labels(part), QUEUE_LABEL: DEFAULT_QUEUE}
+    return {}
+
+
+def _queue_labels(manifest: Mapping[str, Any]) -> dict[str, str]:
+    labels = Section(manifest).at("metadata", "labels")
+    return {key: labels.text(key) for key in (QUEUE_LABEL, PRIORITY_LABEL) if labels.text(key)}
 
 
 def job_faults(job: Mapping[str, Any]) -> Iterator[FieldError]:
@@ -69,7 +129,7 @@ def job_faults(job: Mapping[str, Any]) -> Iterator[FieldError]:
 def gated(pod: Mapping[str, Any]) -> Manifest:
     """A Pod that names a queue, as the webhook leaves it."""
     gates = [*(pod["spec"].get("schedulingGates") or ()), {"name": "kueue.x-k8s.io/admission"}]
-    return _labelled({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, MANAGED, "true")
+    return _labelled({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, {MANAGED: "true"})
 
 
 def group_of(pod: Mapping[str, Any]) -> str:
@@ -124,6 +184,6 @@ def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) 
     }
 
 
-def _labelled(manifest: Mapping[str, Any], key: str, value: str) -> Manifest:
-    labels = {**(manifest["metadata"].get("labels") or {}), key: value}
+def _labelled(manifest: Mapping[str, Any], added: Mapping[str, str]) -> Manifest:
+    labels = {**(manifest["metadata"].get("labels") or {}), **added}
     return {**manifest, "metadata": {**manifest["metadata"], "labels": labels}}

@@ -58,7 +58,7 @@ _FILLED_IN: Final = re.compile(
 _CLAIM_NAME: Final = re.compile(r"\.volumeClaim\w+\[.*\.metadata\.name$")
 
 
-class WrittenTemplate(NamedTuple):
+class _WrittenTemplate(NamedTuple):
     """The template of a Pod or, if `is_of_job`, of a Job, at `path` in a manifest."""
 
     path: FieldPath
@@ -80,6 +80,13 @@ def left_to_operator(manifest: Mapping[str, Any], readers: _Readers) -> Iterator
     for fault, is_certain in _faults(manifest, readers):
         if not is_certain:
             yield f"its Pods are refused unless its operator mends this: {fault}"
+
+
+def pod_template_paths(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[FieldPath]:
+    """Yield the paths of the Pod templates in a valid job, and in the objects that it wraps."""
+    for path, each in _objects_in(manifest):
+        for template in _own_templates(each, readers, path):
+            yield (*template.path, "spec", "template") if template.is_of_job else template.path
 
 
 def _faults(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[tuple[FieldError, bool]]:
@@ -119,14 +126,16 @@ def _objects_below(
             yield from _objects_below(inner, (*path, step), is_wanted)
 
 
-def _own_templates(whole: Mapping[str, Any], readers: _Readers, path: FieldPath) -> Iterator[WrittenTemplate]:
+def _own_templates(
+    whole: Mapping[str, Any], readers: _Readers, path: FieldPath
+) -> Iterator[_WrittenTemplate]:
     if (kind := qualified_kind(whole)) in readers:
         yield from _declared_templates(whole, readers[kind].declared.kept, path)
     elif kind == POD.name:
-        yield WrittenTemplate(path, {part: whole.get(part) for part in ("metadata", "spec")})
+        yield _WrittenTemplate(path, {part: whole.get(part) for part in ("metadata", "spec")})
     else:
         found = _objects_below(whole, path, _has_containers)
-        yield from (WrittenTemplate(*each) for each in found)
+        yield from (_WrittenTemplate(*each) for each in found)
 
 
 def _has_containers(template: Mapping[str, Any]) -> bool:
@@ -135,21 +144,21 @@ def _has_containers(template: Mapping[str, Any]) -> bool:
 
 def _declared_templates(
     value: Any, kept: Fields | Value | None, path: FieldPath, *, is_top: bool = True
-) -> Iterator[WrittenTemplate]:
+) -> Iterator[_WrittenTemplate]:
     if isinstance(value, list):
         for index, item in enumerate(value):
             yield from _declared_templates(item, kept, (*path, index), is_top=False)
     elif kept is Value.POD_TEMPLATE and value:
-        yield WrittenTemplate(path, value)
+        yield _WrittenTemplate(path, value)
     elif isinstance(kept, Mapping) and isinstance(value, Mapping):
         if not is_top and kept.get("spec") == JOB_SPEC:
-            yield WrittenTemplate(path, value, is_of_job=True)
+            yield _WrittenTemplate(path, value, is_of_job=True)
             return
         for name, inner in value.items():
             yield from _declared_templates(inner, kept.get(name, kept.get("*")), (*path, name), is_top=False)
 
 
-def _template_faults(template: WrittenTemplate, claimed: Collection[str]) -> Faults:
+def _template_faults(template: _WrittenTemplate, claimed: Collection[str]) -> Faults:
     if not template.is_of_job:
         return _read(
             PodTemplateSpec, template.fields, lambda made: template_faults("", pod_of(made), claimed)

@@ -1,0 +1,41 @@
+"""The queues that a job names anywhere in its manifest, for any system.
+
+Sources: the labels of Kueue, Volcano and KAI; KubeRay's batch schedulers, which also know those of YuniKorn.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from ganger.domain.admission.placeholders import values_in
+from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+
+_QUEUE_KEY: Final = re.compile(r"(?:^|/|\.label\.)queue(?:-?name)?$", re.IGNORECASE)
+_ABOUT_OTHER_THINGS: Final = frozenset(
+    "containers data env initContainers managedFields nodeSelector selector status stringData volumes".split()
+)
+
+
+class NamedQueue(NamedTuple):
+    """The queue `name` is the value of `key`, a label, an annotation or a field, at `path`."""
+
+    name: str
+    key: str
+    path: str
+
+
+def named_queues(manifest: Mapping[str, Any]) -> Iterator[NamedQueue]:
+    """Yield the queues that `manifest` names.
+
+    Many services have a plain label `queue` of their own. It counts only with another scheduler, or if it
+    has the form of YuniKorn, whose webhook sets the scheduler.
+    """
+    texts = [
+        each for each in values_in(manifest, _ABOUT_OTHER_THINGS) if isinstance(each[3], str) and each[3]
+    ]
+    schedulers = {value for *_, key, value in texts if key in ("schedulerName", "batchScheduler")}
+    for path, parent, key, value in texts:
+        is_plain = parent in ("labels", "annotations") and "/" not in key
+        is_meant = not is_plain or schedulers - {DEFAULT_SCHEDULER} or str(value).startswith("root.")
+        if is_meant and _QUEUE_KEY.search(key):
+            yield NamedQueue(str(value), key, path)
