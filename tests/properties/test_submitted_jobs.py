@@ -1,13 +1,19 @@
 """`whatif` says of a manifest what `why` says of the job after its submission."""
 
+import re
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from hypothesis import given, settings
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.testing.manifests import node, pod
 from ganger.whatif.applying import apply_any
 from ganger.whatif.whatif import whatif
 from support.objects.busy_clusters import busy_clusters
+from support.objects.sample_jobs import SAMPLES
 from support.questions.asking import answer
 from support.running.observed import added, observed
 from support.suite.rounds import rounds
@@ -18,6 +24,12 @@ def as_written(manifest):
         name: value for name, value in manifest["metadata"].items() if name in ("name", "namespace", "labels")
     }
     return {name: manifest[name] for name in ("apiVersion", "kind", "spec")} | {"metadata": metadata}
+
+
+def submitted(objects, written):
+    with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as saved:
+        (job,) = whatif(saved, lambda fork: apply_any(fork, written)).submitted
+    return job
 
 
 def without_job(cluster, job):
@@ -45,8 +57,37 @@ def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):
     job = cluster.waiting[-1]
     before = answer(cluster.objects, job.subject)
     others, written = without_job(cluster, job)
-    with TemporaryDirectory() as folder, observed(Path(folder), added(*others), listed=True) as saved:
-        (after,) = whatif(saved, lambda fork: apply_any(fork, written)).submitted
+    after = submitted(others, written)
     assert (before.started, after.starts) == (False, False)
     assert after.findings[0].code == before.findings[0].code
     assert after.findings[0].summary in before.findings[0].summary  # that also says if it waits its turn
+
+
+WITHOUT_TEMPLATES = {"TrainJob.trainer.kubeflow.org", "Workflow.argoproj.io"}
+
+
+def nodes_to_add(told):
+    return {each.for_job for each in told.would_help if each.kind == "addNodes" and each.proved}
+
+
+@pytest.mark.parametrize("kind", sorted({each.declared.name for each in READERS} - WITHOUT_TEMPLATES))
+@settings(max_examples=rounds(1, ci=4), deadline=None)
+@given(size=st.integers(2, 6), gpus=st.sampled_from([4, 8]), nodes=st.integers(1, 3))
+@example(size=3, gpus=8, nodes=2)
+def test_each_kind_gets_the_verdict_the_count_and_the_nodes_of_why(kind, size, gpus, nodes):
+    """The nodes have 8 GPUs each, so arithmetic judges both answers."""
+    sample, lacking = SAMPLES[kind](size, gpus), -(-size * gpus // 8) - nodes
+    cluster = [node(f"n{each}", cpu="64", memory="512Gi", gpu=8) for each in range(nodes)]
+    cluster.append(pod("probe", node="n0", namespace="team") | {"status": {"phase": "Running"}})
+    after = submitted(cluster, list(map(as_written, sample.written)))
+    assert after.starts is (lacking <= 0), after
+    if lacking > 0:
+        pods = [each for each in sample.children if each["kind"] == "Pod"]
+        for index, each in enumerate(pods[: nodes * 8 // gpus]):
+            each["spec"]["nodeName"], each["status"] = f"n{index % nodes}", {"phase": "Running"}
+        before = answer([*cluster, *sample.written, *sample.children], after.subject, forks=200)
+        assert after.findings[0].code == before.findings[0].code
+        counted = rf"its ({size}|{size - 1} \w+) Pods|its (worker|gpu|executor) Pod "  # all, or but its head
+        assert re.search(counted, after.cause)
+        assert re.search(counted, before.findings[0].summary)
+        assert nodes_to_add(after) == nodes_to_add(before) == {lacking}

@@ -1,15 +1,25 @@
 """The Pods that the controller of a job would make, for a cluster that has no such controller."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
+from itertools import chain, count, islice, repeat
 from typing import Any, Final
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.uids import uid_for_name
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
+from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OwnDomains, PodRole, unfilled
 from ganger.domain.workloads.jobs.registry import READER_OF
 
 MOST_PODS: Final = 20_000
+
+MADE_FOR_ROLE: Final = "ganger.dev/role"
+"""The label of a Pod that ganger has made in a copy of a cluster. Its value is the name of the Pod's role.
+
+The job itself owns such a Pod, since the copy lacks the objects between them, such as the Jobs of a JobSet.
+"""
+
+_REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def qualified_kind(manifest: Mapping[str, Any]) -> str:
@@ -54,20 +64,101 @@ def pods_in_place_of(manifest: dict[str, Any]) -> list[dict[str, Any]]:
         raise BadRequest(f"{title} does not say what its Pods request: give the Pods instead")
     if (number := sum(role.number for role in facts.roles)) > MOST_PODS:
         raise BadRequest(f"{title} has {number:,} Pods: must have at most {MOST_PODS:,}")
-    roles = () if facts.suspended else facts.roles
-    return [pod for role in roles for pod in _pods_of(manifest, role, is_named=len(roles) > 1)]
+    owner = owner_reference(manifest, uid_for_name(f"{qualified_kind(manifest)}/{name_in(manifest)}"))
+    place = {"namespace": manifest["metadata"]["namespace"]} if manifest["metadata"].get("namespace") else {}
+    maker = PodMaker(name_in(manifest), {**place, "ownerReferences": [owner]})
+    roles = () if facts.suspended else in_order_of_creation(facts.roles, facts)
+    return [deepcopy(pod) for role in roles for pod in maker.pods_of(role, role.template or {})]
 
 
-def _pods_of(job: Mapping[str, Any], role: PodRole, *, is_named: bool) -> Iterator[dict[str, Any]]:
-    name = f"{name_in(job)}-{role.name.lower()}" if is_named else name_in(job)
-    owner = owner_reference(job, uid_for_name(f"{qualified_kind(job)}/{name_in(job)}"))
-    place = {"namespace": job["metadata"]["namespace"]} if job["metadata"].get("namespace") else {}
-    for index in range(role.number):
-        pod = deepcopy(dict(role.template or {}))
-        metadata = {
-            **(pod.get("metadata") or {}),
-            **place,
-            "name": f"{name}-{index}",
-            "ownerReferences": [owner],
-        }
-        yield {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod.get("spec")}
+def in_order_of_creation(roles: Iterable[PodRole], facts: JobFacts | None) -> list[PodRole]:
+    """Sort the `roles` of a job as its controller creates their Pods."""
+    later = facts.order.later if facts and facts.order and not facts.order.needs_only_node else ()
+    return sorted(roles, key=lambda role: role.name in later)
+
+
+class PodMaker:
+    """Makes the Pods that the job `name` lacks beside its `present` ones. Each of them gets `metadata`.
+
+    `taken` has the keys of all Pods of the cluster.
+    """
+
+    def __init__(
+        self, name: str, metadata: Mapping[str, Any], present: Sequence[Pod] = (), taken: Container[str] = ()
+    ) -> None:
+        self._name, self._metadata, self._present, self._taken = name, metadata, present, taken
+        self._names: set[str] = set()
+
+    def pods_of(self, role: PodRole, template: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+        """Yield the Pods of `role` from `template`. They share parts of it, so do not change them."""
+        metadata = template.get("metadata") or {}
+        placed = in_domains(role.domains, metadata.get("labels") or {}, template.get("spec") or {})
+        for (name, own), (labels, spec) in islice(
+            zip(self._free_places(role), placed, strict=False), role.number
+        ):
+            named = {"name": self._unused(name), "labels": {**own, **labels}}
+            yield {
+                "apiVersion": "v1",
+                "kind": "Pod",
+                "metadata": {**metadata, **self._metadata, **named},
+                "spec": spec,
+            }
+
+    def _free_places(self, role: PodRole) -> Iterator[tuple[str, dict[str, str]]]:
+        """Yield the name and the own labels of each Pod of `role` that does not exist, without end."""
+        prefix = self._name if role.name == "main" else f"{self._name}-{role.name.lower()}"
+        for index in count():
+            yield f"{prefix}-{index}", {}
+
+    def _unused(self, wanted: str) -> str:
+        """Return the name `wanted`, with a suffix if a Pod has it already."""
+        names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
+        place = self._metadata.get("namespace")
+        name = next(
+            each for each in names if each not in self._names and f"{place}/{each}" not in self._taken
+        )
+        self._names.add(name)
+        return name
+
+
+def made_by_ganger(pods: Iterable[Pod]) -> list[Pod]:
+    """Return those of `pods` that have the label MADE_FOR_ROLE."""
+    return [pod for pod in pods if any(label == MADE_FOR_ROLE for label, _ in pod.labels)]
+
+
+def left_beside(missing: Sequence[PodRole], made: Sequence[Pod]) -> list[PodRole]:
+    """Return what is left of the `missing` Pods beside those that ganger has `made`."""
+    marked = [role._replace(marks=((MADE_FOR_ROLE, role.name.lower()),)) for role in missing]
+    return [
+        role._replace(number=left.number) for role, left in zip(missing, unfilled(marked, made), strict=True)
+    ]
+
+
+def in_domains(
+    domains: OwnDomains | None, labels: Mapping[str, str], spec: Mapping[str, Any]
+) -> Iterator[tuple[Mapping[str, str], Mapping[str, Any]]]:
+    """The labels and the spec of each missing Pod of a role, without end.
+
+    Sources: pod_webhook.go of JobSet 0.12 and of LeaderWorkerSet 0.10. They give the first Pod of a unit
+    these terms, and the others a nodeSelector for its domain, which has the same effect.
+    """
+    if domains is None:
+        yield from repeat((labels, spec))
+        return
+    new = ((f"{domains.family[:40]}-new-{index}", max(domains.size, 1)) for index in count())
+    alike = {domains.priority_label: str(spec.get("priority") or 0)} if domains.priority_label else {}
+    for key, number in chain(domains.begun, new):
+        own = _among(domains.label, key)
+        others = [{"key": domains.label, "operator": "Exists"}, {**own, "operator": "NotIn"}]
+        others += (_among(*each) for each in alike.items())
+        affinity = dict(spec.get("affinity") or {})
+        for field, expressions in (("podAffinity", [own]), ("podAntiAffinity", others)):
+            term = {"labelSelector": {"matchExpressions": expressions}, "topologyKey": domains.topology}
+            rules = affinity.get(field) or {}
+            everywhere: dict[str, Any] = {"namespaceSelector": {}} if alike else {}
+            affinity[field] = {**rules, _REQUIRED: [*(rules.get(_REQUIRED) or ()), term | everywhere]}
+        yield from repeat(({**labels, **alike, domains.label: key}, {**spec, "affinity": affinity}), number)
+
+
+def _among(label: str, value: str) -> dict[str, Any]:
+    return {"key": label, "operator": "In", "values": [value]}

@@ -14,6 +14,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers, ManifestsAt
 from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership_in
+from ganger.domain.workloads.jobs.pods_of_jobs import left_beside, made_by_ganger
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
@@ -116,11 +117,16 @@ def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChil
     pods += (pod for child in children for pod in child.pods)
     if reader is None or part.manifest is None or part.facts is None:
         return JobChild(part, pods, None)
+    made = made_by_ganger(each for each in node.records if isinstance(each, Pod))
+    keys = {pod.key for pod in made}
+    real = [pod for pod in pods if pod.key not in keys]
     try:
-        missing = () if part.facts.has_ended else reader.missing(part.manifest, part.facts, pods, children)
+        missing = () if part.facts.has_ended else reader.missing(part.manifest, part.facts, real, children)
     except ValueError as error:
         parts[node] = part._replace(facts=None, problem=str(error))
         return JobChild(parts[node], pods, None)
+    if missing and made:
+        missing = left_beside(missing, [pod for pod in made if is_active(pod) or pod.phase == "Succeeded"])
     return JobChild(part, pods, None if missing is None else [role for role in missing if role.number > 0])
 
 

@@ -3,9 +3,9 @@
 Pods without a group are put into one gang. So one decision tells whether there is room for the whole job.
 """
 
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
-from itertools import count, islice
+from itertools import count
 from typing import NamedTuple
 
 from msgspec import Raw
@@ -24,9 +24,13 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.own_domains import in_domains
 from ganger.domain.workloads.jobs.own_gang import OwnGang, own_gang
-from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference
+from ganger.domain.workloads.jobs.pods_of_jobs import (
+    MADE_FOR_ROLE,
+    PodMaker,
+    in_order_of_creation,
+    owner_reference,
+)
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.kept.kept_objects import KeptPod
@@ -128,7 +132,7 @@ class _Planner:
         self._job, self._placings, self._trial = case.job, placings, case.trial()
         self._state, self._namespace = case.state, case.ref.namespace
         self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
-        self._is_job = is_about_job(case)
+        self._is_job, self._top = is_about_job(case), case.job.parts[0] if case.job.parts else None
         keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
         if len(self._leaves) > 1 and any(is_labelled(self._trial, leaf) for leaf in self._leaves):
@@ -176,7 +180,7 @@ class _Planner:
         if label and group is not None:
             self._trial.assume([self._within(self._trial.state.groups[group], label)])
         self._trial.assume(self._released(gang))
-        self._trial.assume(self._made(sets, group, self._free_names(self._state.pods), self._owned()))
+        self._trial.assume(self._made(sets, group))
         for root in self._job.groups:
             if root.foreign:
                 from ganger.why.trial.own_rules import resolve_aliases
@@ -195,16 +199,12 @@ class _Planner:
         has_group = len(self._leaves) == 1 and not any(_names_gang(pods) for _, pods in sets)
         group = self._leaves[0].key if has_group else None
         payloads = list(self._released(None)) if self._placings else []
-        payloads += self._made(sets, group, self._free_names(self._state.pods, ""), self._owned())
+        payloads += self._made(sets, group)
         return NewPods(payloads, next(iter(self._left_out), ""), group)
-
-    def _owned(self) -> Manifest:
-        """The metadata that makes a new Pod the job's own, so that it may use the room kept for the job."""
-        top = self._job.parts[0] if self._job.parts else None
-        return {"ownerReferences": [owner_reference(top.manifest, top.uid)]} if top and top.manifest else {}
 
     def _sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
         """The Pods of each role as they are created, and why they cannot be planned."""
+        roles = in_order_of_creation(roles, self._top.facts if self._top else None)
         try:
             sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
         except ValueError as error:
@@ -231,7 +231,7 @@ class _Planner:
         names = {each.text("podGroupName") for each in specs}
         if len(names) == 1 and (group := self._state.groups.get(f"{self._namespace}/{min(names)}")):
             return group.topology_key
-        top = self._job.parts[0] if self._job.parts else None
+        top = self._top
         if self._leaves or top is None or top.facts is None or (own := own_gang_of(top)) is None:
             return None
         terms = Section(own.objects[-1]).at("spec", "schedulingConstraints").each("topology")
@@ -295,7 +295,8 @@ class _Planner:
         """Add a gang for all Pods and return its key, unless they are one entity without it."""
         if not self._is_job or self._keeps_groups() or (number == 1 and not self._leaves):
             return None
-        name = next(self._free_names(self._state.groups))
+        names = (f"{self._job.ref.name[:200]}-planned-{index}" for index in count())
+        name = next(each for each in names if f"{self._namespace}/{each}" not in self._state.groups)
         metadata = {"name": name, "namespace": self._namespace, "uid": self._trial.new_uid()}
         manifest = {
             "apiVersion": POD_GROUP.api_version,
@@ -359,30 +360,26 @@ class _Planner:
             spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}
             spec["tolerations"] = [*(spec.get("tolerations") or ()), *placing.tolerations]
 
-    def _made(
-        self,
-        sets: Sequence[tuple[PodRole, Manifest]],
-        group: str | None,
-        names: Iterator[str],
-        more: Manifest,
-    ) -> Iterator[Payload]:
-        """The Pods that the job lacks, with their claims. `more` is added to their metadata."""
+    def _made(self, sets: Sequence[tuple[PodRole, Manifest]], group: str | None) -> Iterator[Payload]:
+        """Yield the events of the Pods that the job lacks, and of their claims."""
+        top, shared = self._top, dict[str, object](namespace=self._namespace)
+        if top and top.manifest:  # the job's own Pods may use the room that is kept for it
+            shared["ownerReferences"] = [owner_reference(top.manifest, top.uid)]
+        maker = PodMaker(self._job.ref.name[:200], shared, self._job.pods, self._state.pods)
         for role, pods in sets:
             spec = _in_group(pod_with_defaults(pods).asked.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
             for volume, why in claims.left_out.items():
                 self._left_out[f"its volume {volume} {why}"] = None
-            for labels, own in islice(in_domains(role.domains, pods["labels"], spec), role.number):
-                name, uid = next(names), self._trial.new_uid()
-                self._roles[f"{self._namespace}/{name}"] = role
-                metadata = {"labels": labels, "name": name, "namespace": self._namespace, "uid": uid}
-                if pods["annotations"]:
-                    metadata["annotations"] = pods["annotations"]
-                yield from claims.with_pod(metadata | more, own, group)
-
-    def _free_names(self, taken: Container[str], mark: str = "planned-") -> Iterator[str]:
-        names = (f"{self._job.ref.name[:200]}-{mark}{number}" for number in count())
-        return (name for name in names if f"{self._namespace}/{name}" not in taken)
+            labels = {**pods["labels"], MADE_FOR_ROLE: role.name.lower()}
+            metadata = {"labels": labels} | (
+                {"annotations": pods["annotations"]} if pods["annotations"] else {}
+            )
+            for pod in maker.pods_of(role, {"metadata": metadata, "spec": spec}):
+                self._roles[f"{self._namespace}/{pod['metadata']['name']}"] = role
+                yield from claims.with_pod(
+                    pod["metadata"] | {"uid": self._trial.new_uid()}, pod["spec"], group
+                )
 
 
 def own_gang_of(top: JobPart) -> OwnGang | None:

@@ -3,7 +3,7 @@
 from typing import NamedTuple
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
-from ganger.domain.workloads.jobs.own_domains import in_domains
+from ganger.domain.workloads.jobs.pods_of_jobs import in_domains
 from ganger.domain.workloads.jobs.reader import OwnDomains
 from ganger.testing.manifests import Manifest, pod
 
