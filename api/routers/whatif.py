@@ -15,11 +15,12 @@ from ganger.api.errors import bad_value, wrong_field
 from ganger.api.queries import AT, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.history.times.moments import span_of
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any, kind_to_delete
 from ganger.whatif.node_changes import NodeChanges, NodesLike
-from ganger.whatif.unknown_kinds import is_unknown_job, unknown_jobs
+from ganger.whatif.unknown_kinds import unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -96,9 +97,7 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
             outcomes.append(fork.configure(question.configuration))
         kinds = [(kind_to_delete(each.kind), each) for each in question.delete]
         outcomes += delete_any(fork, [(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds])
-        return outcomes + apply_any(
-            fork, as_wanted(each for each in question.apply if not is_unknown_job(each))
-        )
+        return outcomes + apply_any(fork, as_wanted(question.apply))
 
     return whatif(
         cluster,
@@ -112,7 +111,7 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
             [NodesLike(each.count, each.like) for each in question.add_nodes], question.cordon, question.drain
         ),
         all_waiting=question.all_waiting,
-        unknown=unknown_jobs(question.apply),
+        unknown=unknown_jobs(question.apply, readers_in(cluster.state)),
     )
 
 

@@ -3,6 +3,9 @@
 import re
 from typing import Final
 
+JOB_NAME: Final = "batch.kubernetes.io/job-name"
+JOB_UID: Final = "batch.kubernetes.io/controller-uid"
+
 _RANGE: Final = re.compile(r"([0-9]{1,10})(?:-([0-9]{1,10}))?")
 
 

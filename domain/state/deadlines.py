@@ -11,11 +11,11 @@ reconcileMaxExecutionTime. The time that a Pod then takes to stop is not counted
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.time_limits import Limit, limit_of_job
-from ganger.domain.state.wanted_pods import JOB_NAME
 
 
 def deadline_of(state: State, pod: Pod, now: int) -> int | None:

@@ -14,7 +14,7 @@ import msgspec
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import kind_word
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.kept.kept_objects import Source
 from ganger.domain.workloads.read_kinds.keeping import as_json
@@ -73,10 +73,16 @@ def other_kind_named(qualified: str) -> ReadKind | None:
     return other_kind(group, kind)
 
 
+@lru_cache(maxsize=1024)
+def is_job_kind(qualified: str) -> bool:
+    """Return True if the objects of this kind that a log has are jobs, or parts of jobs."""
+    return qualified in READER_OF or other_kind_named(qualified) is not None
+
+
 def job_kinds_in(state: State) -> list[str]:
     """The kinds with a reader of their own, and the other kinds of job that `state` has read."""
-    seen = {*state.read_objects, *(name for name, _ in state.listed)}
-    return [*READER_OF, *sorted(name for name in seen if other_kind_named(name))]
+    readers, seen = readers_in(state), {*state.read_objects, *(name for name, _ in state.listed)}
+    return [*readers, *sorted(name for name in seen if name not in readers and other_kind_named(name))]
 
 
 def is_meant(asked: str, group: str, kind: str) -> bool:

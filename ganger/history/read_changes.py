@@ -19,7 +19,7 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.reader import JobFacts
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
@@ -194,6 +194,7 @@ class ReadChanges:
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
         self._asked = Ref.of(subject)
         self._admissions = AdmissionTeller(cluster)
+        self._readers = READER_OF if cluster is None else readers_in(cluster.state)
         self._facts: dict[str, JobFacts] = {}
         self._deleted_uids: set[str] = set()
         """A late Event about such a Pod says nothing of another Pod with its name."""
@@ -206,7 +207,7 @@ class ReadChanges:
             return None
         ref = Ref.of(f"{payload.kind.partition('.')[0]}/{payload.key}")
         if isinstance(payload, ObjectGone):
-            turn = Turn.ENDED if payload.kind in READER_OF else Turn.MINOR
+            turn = Turn.ENDED if payload.kind in self._readers else Turn.MINOR
             is_status = payload.kind == POD_STATUS.name
             return ReadChange(f"{self._name(ref)} deleted", turn=Turn.RECOVERED if is_status else turn)
         manifest = msgspec.json.decode(payload.object)
@@ -231,10 +232,10 @@ class ReadChanges:
 
     def _of_job(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ReadChange:
         changed = ReadChange("changed", said=(seen.kind, seen.key), turn=Turn.MINOR)
-        if seen.kind not in READER_OF:
+        if seen.kind not in self._readers:
             return changed
         try:
-            facts = READER_OF[seen.kind].facts(manifest)
+            facts = self._readers[seen.kind].facts(manifest)
         except ValueError as error:
             return ReadChange(f"cannot be read: {error}")
         identity = f"{seen.kind}/{seen.key}/{seen.uid}"

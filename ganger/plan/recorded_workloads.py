@@ -24,6 +24,7 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import read_template
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.domain.workloads.queues.kueue.reading import KueueReading
 from ganger.domain.workloads.queues.kueue.workloads import admission_gates
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -34,7 +35,7 @@ from ganger.report.rows import JobRow
 from ganger.report.tracker import JobTracker
 
 _KIND: Final = KUEUE_WORKLOAD.name
-_RECLAIMING: Final = frozenset({"Job", "JobSet", "Pod", "TrainJob"})
+_RECLAIMING: Final = {"Pod", *kind_names(each for each in READERS if each.returns_quota_early)}
 """The owners of Workloads that can have reclaimable Pods. Source: Kueue 0.19, pkg/controller/jobs."""
 _REQUEUE_US: Final = SECOND
 """Source: Kueue 0.19, requeueBatchPeriod."""

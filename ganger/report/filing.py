@@ -6,7 +6,7 @@ one, and leaves its past to the other job.
 """
 
 from collections.abc import Iterable
-from functools import lru_cache, partial
+from functools import partial
 from operator import attrgetter
 from typing import Final
 
@@ -18,14 +18,14 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.ownership import OwnerLines
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.domain.workloads.jobs.viewing import root_of
-from ganger.domain.workloads.other_kinds import other_kind_named
+from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.report.parts import Part
 from ganger.report.pod_life import ON_NODE, PodLife
 from ganger.report.tracked_job import TrackedJob
 
-REPEATING: Final = frozenset({"CronJob", "CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
+REPEATING: Final = REPEATING_KINDS | ({"CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
 """The kinds whose objects only make jobs. Each of those is a run of its own."""
 
 
@@ -200,8 +200,3 @@ class Filing:
         for index, key in ((self._named, job.subject), *((self._awaiting, pod) for pod in job.awaited)):
             if others := [each for each in index.pop(key) if each is not job]:
                 index[key] = others
-
-
-@lru_cache(maxsize=1024)
-def is_job_kind(kind: str) -> bool:
-    return kind in READER_OF or other_kind_named(kind) is not None

@@ -14,6 +14,7 @@ from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import Maker
+from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.jobs.viewing import root_of
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.filing import Filing
@@ -22,7 +23,7 @@ from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import TrackedNodes
 
 _OLD_US: Final = 3600 * SECOND
-SERVICES: Final = ("Deployment/", "LeaderWorkerSet/", "ReplicaSet/", "StatefulSet/")
+SERVICES: Final = tuple(f"{each.declared.kind.name}/" for each in READERS if each.is_service)
 _SERVING_OWNERS: Final = ("DaemonSet", "ReplicaSet", "StatefulSet")
 _MOST_ASKS: Final = 16
 """Different Pods of one job. A job with more could use at least the nodes of these."""

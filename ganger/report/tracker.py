@@ -24,14 +24,15 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import moment, read_metadata
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import Maker, Owner
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.viewing import root_of
 from ganger.domain.workloads.kept.verdicts import ADMITTED, SCHEDULED
+from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_held_by_queue
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
-from ganger.report.filing import REPEATING, Filing, OpenJobs, is_job_kind
+from ganger.report.filing import REPEATING, Filing, OpenJobs
 from ganger.report.parts import QUEUED_KINDS, UNREADABLE, Part, TemplateGpus
 from ganger.report.pod_life import Seen
 from ganger.report.rows import Capacity, JobRow
@@ -386,7 +387,9 @@ class TrackedParts:
 
     def _read_object(self, part: Part, kind: str, manifest: Mapping[str, Any]) -> bool:
         with suppress(*UNREADABLE):  # `why` says what is wrong with it; its Pods still count
-            is_scaled_to_zero = part.read_job(self._gpus, READER_OF[kind], manifest, self._pods.seen)
+            is_scaled_to_zero = part.read_job(
+                self._gpus, readers_in(self._state)[kind], manifest, self._pods.seen
+            )
             if part.lacks_claim:
                 metadata = manifest["metadata"]
                 self._lacking_claims.add(f"{kind}/{metadata.get('namespace')}/{metadata.get('name')}")

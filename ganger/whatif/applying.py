@@ -24,13 +24,14 @@ from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.keeping import only
 from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
 from ganger.whatif.applied_gangs import apply_gang, is_gang
 from ganger.whatif.manifest_checks import check_manifest, refuse
+from ganger.whatif.unknown_kinds import is_unknown_job
 from ganger.why.trial.editing import declared_for, read_edit, ref_of
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -38,18 +39,25 @@ from ganger.worker.cluster import Cluster
 
 
 def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[RequestOutcome]:
-    """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused."""
-    numbers = count()
-    named = [_with_name(cluster.state, each, numbers) for each in manifests]
+    """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused.
+
+    Jobs of unknown kinds are left out.
+    """
+    numbers, readers = count(), readers_in(cluster.state)
+    named = [
+        _with_name(cluster.state, each, numbers) for each in manifests if not is_unknown_job(each, readers)
+    ]
     for manifest in named:
-        check_manifest(manifest)
+        check_manifest(manifest, readers)
     _check_namespaces(cluster.state, named)
     named = [_as_stored(cluster, each) for each in named]
-    outcomes = cluster.apply([each for each in named if declared_for(each) is None and not is_gang(each)])
+    outcomes = cluster.apply(
+        [each for each in named if declared_for(each, readers) is None and not is_gang(each)]
+    )
     for manifest in named:
         if is_gang(manifest):
             outcomes.append(apply_gang(cluster, manifest))
-        elif (declared := declared_for(manifest)) is not None:
+        elif (declared := declared_for(manifest, readers)) is not None:
             outcomes.append(_apply_read(cluster, declared, manifest))
     return outcomes
 
@@ -76,7 +84,10 @@ def _check_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> None
         return
     known.update(name_in(each) for each in manifests if each.get("kind") == NAMESPACE.name)
     for each in manifests:
-        if qualified_kind(each) in (POD.name, *READER_OF) and (namespace := _namespace_of(each)) not in known:
+        if (
+            qualified_kind(each) in (POD.name, *readers_in(state))
+            and (namespace := _namespace_of(each)) not in known
+        ):
             refuse(each, [faults.invalid("metadata.namespace", namespace, "the Namespace does not exist")])
 
 

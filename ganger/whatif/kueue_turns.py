@@ -10,7 +10,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction
 from ganger.domain.quota.cycles import settle
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
@@ -100,7 +100,7 @@ def holds_quota(workload: KueueWorkload | None) -> bool:
 
 
 def _jobs(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
-    for kind, reader in READER_OF.items():
+    for kind, reader in readers_in(fork.state).items():
         for key, each in sorted(fork.state.read_objects.get(kind, {}).items()):
             yield Ref.of(f"{reader.declared.kind.name}/{key}"), each.uid, each.body
 

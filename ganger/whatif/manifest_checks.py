@@ -10,17 +10,17 @@ from ganger.domain.admission.placeholders import COUNTS, placeholder_faults, val
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.workloads.creation.manifest_faults import manifest_faults
 from ganger.domain.workloads.jobs.pods_of_jobs import MOST_PODS, qualified_kind
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import READER_OF, Readers
 
 _MOST_NAMED: Final = 3
 _OLD_ZONE: Final = "US/Pacific"
 
 
-def check_manifest(manifest: Mapping[str, Any]) -> None:
+def check_manifest(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> None:
     """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods."""
     refuse(manifest, placeholder_faults(manifest))
-    refuse(manifest, manifest_faults(manifest, READER_OF))
-    refuse(manifest, [*_zone_faults(manifest), *_size_faults(manifest)])
+    refuse(manifest, manifest_faults(manifest, readers))
+    refuse(manifest, [*_zone_faults(manifest), *_size_faults(manifest, readers)])
 
 
 def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError]) -> None:
@@ -43,8 +43,8 @@ def _zone_faults(manifest: Mapping[str, Any]) -> Faults:
                 yield faults.invalid(path, name, "unknown time zone: must be a name such as Europe/Berlin")
 
 
-def _size_faults(manifest: Mapping[str, Any]) -> list[FieldError]:
-    if (reader := READER_OF.get(qualified_kind(manifest))) is None:
+def _size_faults(manifest: Mapping[str, Any], readers: Readers) -> list[FieldError]:
+    if (reader := readers.get(qualified_kind(manifest))) is None:
         return []
     try:
         number = sum(role.number for role in reader.facts({**manifest, "status": {}}).roles)

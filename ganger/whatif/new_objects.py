@@ -20,7 +20,7 @@ from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.queues.kueue.reading import has_queues
 from ganger.whatif.forking.forks import Fork
@@ -47,7 +47,7 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
         return []
     new = [each for each in outcomes if each.change == "created" and each.object is not None]
     for each in new:
-        if each.kind.qualified in READER_OF:
+        if each.kind.qualified in readers_in(changed.state):
             _pass_kueue_webhook(changed, each)
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
@@ -68,13 +68,19 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
 
 def _pass_kueue_webhook(fork: Fork, job: RequestOutcome) -> None:
     """Raises BadRequest if the webhook would refuse the job."""
-    declared, state = READER_OF[job.kind.qualified].declared, fork.state
+    reader, state = readers_in(fork.state)[job.kind.qualified], fork.state
+    declared = reader.declared
     stored = state.read_objects[declared.name][job.key]
-    if (labelled := kueue.with_queue_labels(state, stored.manifest, job.object or {}, READER_OF)) is not None:
+    if (
+        labelled := kueue.with_queue_labels(state, stored.manifest, job.object or {}, readers_in(state))
+    ) is not None:
         edit = read_edit(state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid)
         fork.cluster.append(edit, actor=USER)
     if has_queues(state):
-        refuse(stored.manifest, kueue.job_faults(labelled or stored.manifest))
+        refuse(
+            stored.manifest,
+            reader.kueue_faults(job.object or {}, kueue.queue_of(labelled or stored.manifest)),
+        )
 
 
 def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None]) -> Submission:

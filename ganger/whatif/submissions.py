@@ -15,9 +15,10 @@ from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
-from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, qualified_kind
-from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.pods_of_jobs import facts_in
+from ganger.domain.workloads.jobs.reader import JobReader, PodRole
+from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.history.lookup.jobs import all_jobs
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_turns import case_beside, case_in
@@ -129,7 +130,7 @@ def jobs_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any
     return {
         Ref.of(f"{one.kind.name}/{one.key}"): one.object
         for one in outcomes
-        if one.kind.qualified in READER_OF
+        if is_job_kind(one.kind.qualified)
     }
 
 
@@ -137,7 +138,8 @@ def release(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
 ) -> Iterator[Submission]:
     """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
-    read = [each for each in outcomes if each.object is not None and declared_for(each.object) is not None]
+    readers = readers_in(changed.state)
+    read = [each for each in outcomes if each.object is not None and declared_for(each.object, readers)]
     own = jobs_among(read)
     places = {ref.namespace for each in read if (ref := Ref.of(f"{each.kind.name}/{each.key}")) not in own}
     places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)
@@ -178,7 +180,7 @@ def submitted(
         return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
     if _stops(findings):
         return Submission(ref, findings, needed, "", assumed=assumed)
-    roles = _with_annotations(roles, written)
+    roles = _with_annotations(roles, written, job.parts[0].reader if job.parts else None)
     made = objects_of_job(case, written, roles, needed, queue.placings if queue else None)
     if made.events:
         fork.cluster.append(made.events, actor=USER)
@@ -191,14 +193,13 @@ def submitted(
     )
 
 
-def _with_annotations(roles: Sequence[PodRole], written: Mapping[str, Any] | None) -> Sequence[PodRole]:
+def _with_annotations(
+    roles: Sequence[PodRole], written: Mapping[str, Any] | None, reader: JobReader | None
+) -> Sequence[PodRole]:
     """A log keeps only some annotations of a template. Others can name a Queue."""
-    if written is None:
+    if written is None or reader is None:
         return roles
-    whole = {
-        each.name.lower(): each.template
-        for each in facts_in(READER_OF[qualified_kind(written)], written).roles
-    }
+    whole = {each.name.lower(): each.template for each in facts_in(reader, written).roles}
     return [
         role._replace(template={**role.template, "metadata": template.get("metadata")})
         if role.template and (template := whole.get(role.name.lower()))

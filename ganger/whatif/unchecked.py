@@ -12,7 +12,7 @@ from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.creation.manifest_faults import left_to_operator
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -34,7 +34,7 @@ def doubts_about(case: Case, written: Mapping[str, Any] | None, *, is_queued: bo
     if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
         yield "its PodGroup is made from the Workload of another object, which was not checked"
     yield from top.facts.unchecked if top.facts else ()
-    yield from left_to_operator(written or {}, READER_OF)
+    yield from left_to_operator(written or {}, readers_in(case.state))
 
 
 def unchecked_queues(case: Case, written: Mapping[str, Any], *, is_queued: bool) -> Iterator[str]:

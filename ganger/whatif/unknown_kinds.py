@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in
+from ganger.domain.workloads.jobs.registry import READER_OF, Readers
 from ganger.whatif.applied_gangs import is_gang
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.trial.editing import declared_for
@@ -12,12 +13,12 @@ from ganger.why.trial.editing import declared_for
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
 
-def is_kept_whole(manifest: dict[str, Any]) -> bool:
+def is_kept_whole(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
     """Whether `whatif` takes `manifest` as it is, where `apply` would skip it or take its Pods."""
-    return _is_known(manifest) or is_unknown_job(manifest)
+    return _is_known(manifest, readers) or is_unknown_job(manifest, readers)
 
 
-def is_unknown_job(manifest: dict[str, Any]) -> bool:
+def is_unknown_job(manifest: dict[str, Any], readers: Readers) -> bool:
     """Whether `manifest` is a custom resource of an unknown kind that has containers or requests resources.
 
     The API group of a custom resource has a dot. So a misspelt built-in kind is none, and is refused.
@@ -26,12 +27,12 @@ def is_unknown_job(manifest: dict[str, Any]) -> bool:
     if not (isinstance(kind, str) and kind and isinstance(api_version, str)):
         return False
     group = api_version.rpartition("/")[0]
-    if "." not in group or group in _WITHOUT_CUSTOM_KINDS or _is_known(manifest):
+    if "." not in group or group in _WITHOUT_CUSTOM_KINDS or _is_known(manifest, readers):
         return False
     return _requests_resources({name: part for name, part in manifest.items() if name != "status"})
 
 
-def unknown_jobs(manifests: Iterable[dict[str, Any]]) -> list[SubmittedJob]:
+def unknown_jobs(manifests: Iterable[dict[str, Any]], readers: Readers) -> list[SubmittedJob]:
     """The answers for the unknown jobs among `manifests`. Raises BadRequest for one without a name."""
     return [
         SubmittedJob(
@@ -41,15 +42,15 @@ def unknown_jobs(manifests: Iterable[dict[str, Any]]) -> list[SubmittedJob]:
             starts=None,
             findings=(),
             not_judged=f"ganger does not know which Pods the kind {each['kind']} of {each['apiVersion']} "
-            "makes. Give its Pods instead",
+            "makes. Declare the kind with --kinds, or give its Pods instead",
         )
         for each in manifests
-        if is_unknown_job(each)
+        if is_unknown_job(each, readers)
     ]
 
 
-def _is_known(manifest: dict[str, Any]) -> bool:
-    return declared_for(manifest) is not None or is_gang(manifest)
+def _is_known(manifest: dict[str, Any], readers: Readers) -> bool:
+    return declared_for(manifest, readers) is not None or is_gang(manifest)
 
 
 def _requests_resources(manifest: Mapping[str, Any]) -> bool:

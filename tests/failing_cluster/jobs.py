@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 
 from failing_cluster.kubelets import Kubelets
 from failing_cluster.objects import MINUTE, Objects, Pod
+from ganger.domain.kube.job_indexes import JOB_UID
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.wanted_pods import JOB_NAME
-from ganger.domain.workloads.jobs.owners import JOB_UID
 from ganger.testing.manifests import pod
 
 _FIRST_BACKOFF = 10 * SECOND

@@ -11,6 +11,7 @@ import pytest
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.admission import check_stored
 from ganger.domain.gpus import counts as gpu_counts
+from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes import node_columns, node_usage
@@ -19,7 +20,6 @@ from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu import part
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs import makers
-from ganger.domain.workloads.jobs.owners import JOB_NAME
 from ganger.domain.workloads.queues.kueue import reading
 from ganger.schedule import status_reporter
 from ganger.schedule.figures import SchedulerFigures

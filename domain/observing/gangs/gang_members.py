@@ -6,13 +6,13 @@ from typing import Final
 
 import msgspec
 
+from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.observing.gangs.leaders import Leader, leader_in
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.foreign.labelled import Labelled
 from ganger.domain.workloads.foreign.registry import ADAPTERS
-from ganger.domain.workloads.jobs.owners import JOB_NAME, JOB_UID
 from ganger.domain.workloads.kept.kept_objects import KeptPod
 from ganger.domain.workloads.kept.required_topologies import Required, required_of_pod
 from ganger.domain.workloads.read_kinds.keeping import owner_among

@@ -13,9 +13,8 @@ from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import canonical
 from ganger.domain.observing.observed_pods import EncodedPod
 from ganger.domain.workloads.foreign.leaderworkerset import LeaderWorkerSet
-from ganger.domain.workloads.jobs.owners import JOB_SET_NAME, LEADER_WORKER_SET_NAME
-from ganger.domain.workloads.jobs.readers.job_set import BY_NODE_SELECTOR, EXCLUSIVE_JOBS
-from ganger.domain.workloads.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS
+from ganger.domain.workloads.jobs.readers.job_set import BY_NODE_SELECTOR, EXCLUSIVE_JOBS, JOB_SET_NAME
+from ganger.domain.workloads.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS, LEADER_WORKER_SET_NAME
 from ganger.domain.workloads.kept.kept_objects import Kept, KeptMetadata, KeptPod, KeptPodSpec
 
 LEADER_ANNOTATIONS: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)

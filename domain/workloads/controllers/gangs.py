@@ -18,6 +18,7 @@ from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.foreign.kai import KAI_GROUP, Kai
 from ganger.domain.workloads.foreign.volcano import VOLCANO_GROUP, Volcano
 from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.kept.required_topologies import KAI_PLACEMENT
@@ -25,10 +26,6 @@ from ganger.domain.workloads.queues.kai import NODE_POOL
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.domain.workloads.read_kinds.objects import object_of
 
-_VOLCANO_JOB: Final = "Job.batch.volcano.sh"
-_WITHOUT_OPERATOR: Final = frozenset(
-    {"CronJob.batch", "Deployment.apps", "Job.batch", "Pod", "ReplicaSet.apps", "StatefulSet.apps"}
-)
 _FOR_OPERATORS: Final = (
     "labels.volcano.sh/queue-name",
     "schedulingPolicy.queue",
@@ -58,9 +55,9 @@ def with_gang(
     if not pods or annotated & {VOLCANO_GROUP, KAI_GROUP}:
         return MadeGang((), pods)
     minimum, kind, doubt = max(min(needed, len(pods)), 1), qualified_kind(job), ""
-    if kind == _VOLCANO_JOB or schedulers <= Volcano.schedulers:
+    if kind == VOLCANO_JOB or schedulers <= Volcano.schedulers:
         group, naming = _of_volcano(job, pods, minimum), VOLCANO_GROUP
-        if kind not in (_VOLCANO_JOB, *_WITHOUT_OPERATOR):
+        if _has_other_operator(kind):
             queue = group["spec"].get("queue", "default")
             doubt = f"it is not known which PodGroup its operator makes for Volcano's Queue {queue}"
     elif schedulers <= Kai.schedulers:
@@ -68,6 +65,11 @@ def with_gang(
     else:
         return MadeGang((), pods)
     return MadeGang([group], [_annotated(pod, naming, group["metadata"]["name"]) for pod in pods], doubt)
+
+
+def _has_other_operator(kind: str) -> bool:
+    """Return True for a custom resource that is not Volcano's own Job."""
+    return kind != VOLCANO_JOB and "." in kind.partition(".")[2]
 
 
 def in_queue(group: Manifest) -> Manifest:
@@ -94,7 +96,7 @@ def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) 
         "minMember": minimum,
         "minResources": {name: quantity_of(name, amount) for name, amount in requests.items()},
     }
-    if qualified_kind(job) == _VOLCANO_JOB:
+    if qualified_kind(job) == VOLCANO_JOB:
         own = Section(job).at("spec")
         spec["queue"], spec["priorityClassName"] = own.text("queue"), own.text("priorityClassName")
         spec["minTaskMember"] = {
@@ -106,7 +108,7 @@ def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) 
         pod = Section(pods[0])
         notes = pod.at("metadata", "annotations")
         named = (each.name for each in named_queues(job) if each.path.endswith(_FOR_OPERATORS))
-        of_operator = "" if qualified_kind(job) in _WITHOUT_OPERATOR else next(named, "")
+        of_operator = next(named, "") if _has_other_operator(qualified_kind(job)) else ""
         spec["queue"] = of_operator or notes.text("scheduling.volcano.sh/queue-name")
         spec["priorityClassName"] = pod.at("spec").text("priorityClassName")
         mode, tier = (notes.text(f"volcano.sh/network-topology-{each}") for each in ("mode", "highest-tier"))

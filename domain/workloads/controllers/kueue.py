@@ -8,9 +8,7 @@ from itertools import accumulate
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.admission import faults
 from ganger.domain.admission.placeholders import values_in
-from ganger.domain.errors import FieldError
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
@@ -21,7 +19,7 @@ from ganger.domain.workloads.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGE
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
-from ganger.domain.workloads.kept.declaration import MIN_PARALLELISM
+from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
@@ -29,11 +27,6 @@ from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 DEFAULT_QUEUE: Final = "default"
 _DEFAULT_CLASS: Final = "default"
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
-_MANAGED_KINDS: Final = frozenset(
-    """AppWrapper.workload.codeflare.dev Deployment.apps Job.batch JobSet.jobset.x-k8s.io
-    LeaderWorkerSet.leaderworkerset.x-k8s.io MPIJob.kubeflow.org Pod RayCluster.ray.io RayJob.ray.io
-    RayService.ray.io StatefulSet.apps TrainJob.trainer.kubeflow.org""".split()
-)
 
 
 def queue_of(manifest: Mapping[str, Any]) -> str:
@@ -47,7 +40,8 @@ def has_default_queue(state: State, namespace: str) -> bool:
 
 def is_managed_kind(manifest: Mapping[str, Any]) -> bool:
     """Whether Kueue manages its kind by default. Its Configuration can add kinds, and is not read."""
-    return qualified_kind(manifest) in _MANAGED_KINDS
+    kind = qualified_kind(manifest)
+    return kind == "Pod" or READER_OF[kind].is_managed_by_kueue
 
 
 def with_queue_labels(
@@ -97,7 +91,7 @@ def is_admitted_in_parts(labelled: Mapping[str, Any], written: Mapping[str, Any]
 
 def _makes_jobs(job: Mapping[str, Any]) -> bool:
     """Return whether Kueue ignores `job`, and sees each of its runs as a new Job."""
-    return qualified_kind(job) == "CronJob.batch"
+    return READER_OF[qualified_kind(job)].repeats
 
 
 def _labels_on_way(job: Mapping[str, Any], path: FieldPath, *, has_default: bool) -> dict[str, str]:
@@ -114,16 +108,6 @@ def _labels_on_way(job: Mapping[str, Any], path: FieldPath, *, has_default: bool
 def _queue_labels(manifest: Mapping[str, Any]) -> dict[str, str]:
     labels = Section(manifest).at("metadata", "labels")
     return {key: labels.text(key) for key in (QUEUE_LABEL, PRIORITY_LABEL) if labels.text(key)}
-
-
-def job_faults(job: Mapping[str, Any]) -> Iterator[FieldError]:
-    """Why the webhook refuses a Job that asks for partial admission."""
-    least = Section(job).at("metadata", "annotations").text(MIN_PARALLELISM)
-    if qualified_kind(job) == "Job.batch" and least.isascii() and least.isdecimal():
-        parallelism = Section(job).at("spec").number("parallelism", 1)
-        if not 0 < int(least) < parallelism:
-            rule = f"Kueue needs more than 0, and less than spec.parallelism ({parallelism})"
-            yield faults.invalid(f"metadata.annotations[{MIN_PARALLELISM}]", least, rule)
 
 
 def gated(pod: Mapping[str, Any]) -> Manifest:

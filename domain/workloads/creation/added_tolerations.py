@@ -11,16 +11,16 @@ from functools import partial
 from typing import Any, Final
 
 from ganger.domain.creation.containers import SIDES, containers_of, stated
+from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.taints import Taint, Toleration, tolerated, toleration_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.owners import JOB_NAME
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobReader
-from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.jobs.registry import readers_in
 
 _EFFECT: Final = "NoSchedule"
 _MANAGED_BY_KUEUE: Final = "kueue.x-k8s.io/managed"
@@ -88,7 +88,9 @@ def _is_shown(state: State, resource: str) -> bool:
             else:
                 last_without = max(last_without, pod.created_us)
     since = sorted((pod for pod in having if pod.created_us > last_without), key=lambda pod: -pod.created_us)
-    readers = [reader for reader in READERS if state.read_objects.get(reader.declared.name)]
+    readers = [
+        reader for reader in readers_in(state).values() if state.read_objects.get(reader.declared.name)
+    ]
     tried = set()
     for pod in since:
         if (found := _job_of(state, readers, pod)) is None or found[1].arrival in tried:

@@ -80,9 +80,9 @@ class Section(NamedTuple):
         named = self.text("managedBy")
         return "" if named in usual else named
 
-    def deadline(self, start: int | None) -> int | None:
-        """When its `activeDeadlineSeconds` are over."""
-        seconds = self.number("activeDeadlineSeconds", None)
+    def after_start(self, seconds: int | None) -> int | None:
+        """Return the time at which so many `seconds` have passed since the `startTime` of this status."""
+        start = None if seconds is None else self.time("startTime")
         return None if start is None or seconds is None else start + seconds * SECOND
 
     def condition(self, by: str, *types: str) -> Quoted | None:

@@ -55,7 +55,7 @@ OPERATORS: Final[Mapping[str, Operator]] = {
     "vc-controller-manager": Operator("volcano-controllers?|vc-controller"),
     "workflow-controller": _ARGO,
 }
-"""By `JobReader.controller`."""
+"""By `JobReader.controller`, which several kinds can share. Another operator has that as its name."""
 
 
 class _Variable(msgspec.Struct, rename="camel"):

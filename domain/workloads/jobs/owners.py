@@ -8,70 +8,36 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
+from ganger.domain.kube.job_indexes import JOB_UID
 from ganger.domain.log.unchecked_names import as_name, as_owner_kind
+from ganger.domain.workloads.jobs.registry import READERS
 
-JOB_NAME: Final = "batch.kubernetes.io/job-name"
-JOB_UID: Final = "batch.kubernetes.io/controller-uid"
-JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
-LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
-RAY_CLUSTER_NAME: Final = "ray.io/cluster"
-SPARK_NAME: Final = "sparkoperator.k8s.io/app-name"
-TRAINING_JOB_NAME: Final = "training.kubeflow.org/job-name"
-VOLCANO_JOB_NAME: Final = "volcano.sh/job-name"
-_RAY_ORIGIN: Final = "ray.io/originated-from-cr-name"
 TEMPLATE_HASH: Final = "pod-template-hash"
-
-LABELS: Final[Mapping[str, str]] = {
-    "jaxjob": TRAINING_JOB_NAME,
-    "job": JOB_NAME,
-    "jobset": JOB_SET_NAME,
-    "leaderworkerset": LEADER_WORKER_SET_NAME,
-    "mpijob": TRAINING_JOB_NAME,
-    "paddlejob": TRAINING_JOB_NAME,
-    "pytorchjob": TRAINING_JOB_NAME,
-    "raycluster": RAY_CLUSTER_NAME,
-    "rayjob": _RAY_ORIGIN,
-    "rayservice": _RAY_ORIGIN,
-    "sparkapplication": SPARK_NAME,
-    "tfjob": TRAINING_JOB_NAME,
-    "trainjob": JOB_SET_NAME,
-    "vcjob": VOLCANO_JOB_NAME,
-    "xgboostjob": TRAINING_JOB_NAME,
-}
-"""The label by which Pods name a job that need not own them directly, by the word for its kind."""
-
-_SHORT: Final[Mapping[str, str]] = {
-    "cj": "cronjob",
-    "deploy": "deployment",
-    "ds": "daemonset",
-    "lws": "leaderworkerset",
-    "rs": "replicaset",
-    "sparkapp": "sparkapplication",
-    "sts": "statefulset",
-    "vj": "vcjob",
-    "wf": "workflow",
-}
-KIND_WORDS: Final = frozenset({*LABELS, *_SHORT.values(), "appwrapper"})
-"""The well-known kinds of job, as `kind_word` gives them."""
-
 VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 
-_TELLING: Final = (*sorted(set(LABELS.values())), JOB_UID, TEMPLATE_HASH)
-_LABELLED_ABOVE: Final = {
-    "Job": ("JobSet.jobset.x-k8s.io", JOB_SET_NAME),
-    "RayCluster": ("RayJob.ray.io", _RAY_ORIGIN),
-    "StatefulSet": ("LeaderWorkerSet.leaderworkerset.x-k8s.io", LEADER_WORKER_SET_NAME),
+_WORDS: Final = {
+    reader: "vcjob" if reader.declared.name == VOLCANO_JOB else reader.declared.kind.singular
+    for reader in READERS
 }
-_JOB_OF_CRON_JOB: Final = re.compile(r"(.+)-\d{8,}")
-"""A CronJob adds the minute for which it makes a Job to its own name, counted from 1970."""
-_NAMED_ABOVE: Final = (
-    ("Job", "CronJob.batch", _JOB_OF_CRON_JOB),
-    ("Job", "MPIJob.kubeflow.org", re.compile(r"(.+)-launcher")),
-    ("Job", "RayJob.ray.io", re.compile(r"(.+)")),
-    ("JobSet", "TrainJob.trainer.kubeflow.org", re.compile(r"(.+)")),
-    ("RayCluster", "RayJob.ray.io", re.compile(r"(.+?)(?:-raycluster)?-[a-z0-9]{5}")),
+_LABELS: Final = {word: reader.name_label for reader, word in _WORDS.items() if reader.name_label}
+_SHORT: Final = {
+    "ds": "daemonset",
+    **{short: word for reader, word in _WORDS.items() for short in reader.declared.kind.short},
+}
+KIND_WORDS: Final = frozenset({*_WORDS.values(), *_SHORT.values()})
+"""The well-known kinds of job, as `kind_word` gives them."""
+
+_TELLING: Final = (*sorted(set(_LABELS.values())), JOB_UID, TEMPLATE_HASH)
+_LABELLED_ABOVE: Final = {
+    reader.labelled_child: (reader.declared.name, reader.name_label)
+    for reader in READERS
+    if reader.labelled_child
+}
+_NAMED_ABOVE: Final = tuple(
+    (child, reader.declared.name, re.compile(pattern))
+    for reader in READERS
+    for child, pattern in reader.child_names
 )
-"""A kind, a kind that makes it, and how the name of the latter is in that of the former."""
 
 
 class Owner(NamedTuple):
@@ -114,7 +80,7 @@ class Maker(NamedTuple):
 
     def names(self, word: str) -> Iterator[str]:
         """The names of the jobs of one kind that may have made the object. `word` is from `kind_word`."""
-        if (labelled := dict(self.labels).get(LABELS.get(word, ""))) is not None:
+        if (labelled := dict(self.labels).get(_LABELS.get(word, ""))) is not None:
             yield labelled
         for owner in self.owners:
             if owner.kind.lower() == ("job" if word == "vcjob" else word):
@@ -125,7 +91,7 @@ class Maker(NamedTuple):
 
     def has_name(self, name: str) -> bool:
         """Whether a job of any kind with this name may have made the object."""
-        words = {*LABELS, "cronjob", "deployment", *(owner.kind.lower() for owner in self.owners)}
+        words = {*_LABELS, "cronjob", "deployment", *(owner.kind.lower() for owner in self.owners)}
         return any(name in self.names(word) for word in words)
 
     def subject(self, namespace: str) -> str | None:

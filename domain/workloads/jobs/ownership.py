@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 from ganger.domain.state.objects import Group, Pod
@@ -12,8 +13,6 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import (
-    JOB_NAME,
-    JOB_UID,
     VOLCANO_JOB,
     Maker,
     Owner,

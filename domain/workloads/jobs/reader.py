@@ -1,16 +1,20 @@
-"""What a reader tells of the object of a job. The rest of ganger knows no kind of job."""
+"""The declaration of a kind of job, and what it reads from a job. The rest of ganger knows no such kind."""
 
 import enum
 import re
 from abc import ABC, abstractmethod
 from collections import Counter
-from collections.abc import Mapping, Sequence
-from typing import Any, ClassVar, NamedTuple
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
+from ganger.domain.errors import FieldError
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.operators import OPERATORS, Operator
 from ganger.domain.workloads.kept.declaration import ReadKind
+
+UNKNOWN_CONTROLLER: Final = "its controller"
 
 FieldPath = tuple[str | int, ...]
 """The way to a field of an object: `("spec", "template")`."""
@@ -157,10 +161,14 @@ class JobPart(NamedTuple):
 
     ref: Ref
     uid: str
-    declared: ReadKind | None = None
+    reader: "JobReader | None" = None
     manifest: Mapping[str, Any] | None = None
     facts: JobFacts | None = None
     problem: str = ""
+
+    @property
+    def declared(self) -> ReadKind | None:
+        return None if self.reader is None else self.reader.declared
 
 
 class JobChild(NamedTuple):
@@ -172,44 +180,87 @@ class JobChild(NamedTuple):
 
 
 class JobReader(ABC):
-    """Reads the objects of one kind of job. `controller` is the program that makes their Pods."""
+    """Declares one kind of job, and reads its objects. `controller` is the program that makes their Pods."""
 
     declared: ReadKind
     controller: str
 
-    replaces_succeeded: ClassVar[bool] = False
+    name_label: str = ""
+    """The label by which Pods name such a job, which need not own them directly."""
+
+    labelled_child: str = ""
+    """The kind of its children whose Pods have `name_label`. So the job is found if they were not read."""
+
+    child_names: tuple[tuple[str, str], ...] = ()
+    """Kinds of its children, each with a pattern for their names, whose first group is the job's name."""
+
+    managers: tuple[str, ...] = ()
+    """The values of `managedBy` that name its usual controller."""
+
+    public_labels: tuple[str, ...] = ()
+    """Further labels that its controller sets. Redaction keeps their keys, which are the same everywhere."""
+
+    is_service: bool = False
+    """Whether it keeps its Pods for as long as it exists, and so may have had others before."""
+
+    has_lone_replicas: bool = False
+    """Whether each of its Pods does its work without the others."""
+
+    repeats: bool = False
+    """Whether each of its children is a run of its own."""
+
+    has_general_status: bool = False
+    """Whether its status is read by the conventions of Kubernetes alone, so that its Events may say more."""
+
+    is_managed_by_kueue: bool = False
+    """Whether Kueue manages this kind in its default configuration."""
+
+    returns_quota_early: bool = False
+    """Whether Kueue frees the quota of each of its Pods that has succeeded, before the job ends."""
+
+    replaces_succeeded: bool = False
     """Whether its controller makes a new Pod for one that has succeeded."""
 
-    ends: ClassVar[bool | None] = None
+    ends: bool | None = None
     """Whether such a job ends by itself, whatever the restartPolicy of its Pods says. None: its Pods tell."""
 
-    can_be_queued: ClassVar[bool] = True
+    can_be_queued: bool = True
     """Whether its suspension stops all of it, so that Kueue can hold it that way."""
 
-    rolls_out: ClassVar[bool] = False
+    rolls_out: bool = False
     """Whether its controller replaces the Pods that run when its template changes."""
 
-    has_fixed_template: ClassVar[bool] = False
+    has_fixed_template: bool = False
     """Whether its template stays as it is while it has Pods, so that no Pod can be outdated."""
 
-    keeps_its_size: ClassVar[bool] = False
+    keeps_its_size: bool = False
     """Whether a change of its number of Pods is refused or ignored, once it is submitted."""
 
-    retries_on_change: ClassVar[bool] = False
+    retries_on_change: bool = False
     """Whether its controller waits up to 1000 s after a refusal, unless the job is changed in any way."""
 
-    makes_first: ClassVar[str] = ""
+    makes_first: str = ""
     """The kind of group without which its controller makes no Pod."""
 
-    routine_warning: ClassVar[re.Pattern[str] | None] = None
+    routine_warning: re.Pattern[str] | None = None
     """Matches `REASON MESSAGE` of a Warning Event that is harmless, or only repeats a Pod or a scheduler."""
 
-    in_the_way: ClassVar[str] = ""
+    in_the_way: str = ""
     """What its user must delete before a change of its template starts it."""
 
     @abstractmethod
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Raises ValueError, with field and rule, if the object is not what its kind says."""
+
+    def operator(self, manifest: Mapping[str, Any] | None) -> Operator | None:
+        """Return how its operator is named; None for a kind of Kubernetes, or if that is unknown."""
+        if self.controller == UNKNOWN_CONTROLLER or "." not in self.declared.kind.group:
+            return None
+        return OPERATORS.get(self.controller) or Operator(re.escape(self.controller))
+
+    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
+        """Return why Kueue's webhook refuses a job as its user wrote it. Its `queue` may be empty."""
+        return ()
 
     def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         """Those of its children that count. The others are history, as are their Pods."""

@@ -1,7 +1,14 @@
-"""The kinds of job that have a reader. Any other gets the general one."""
+"""The kinds of job that have a reader: the built-in ones, and those that a log declares."""
 
+from collections.abc import Iterable
+from contextlib import suppress
+from functools import lru_cache
 from typing import Final
 
+import msgspec
+
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.readers import (
     app_wrapper,
@@ -13,8 +20,10 @@ from ganger.domain.workloads.jobs.readers import (
     leader_worker_set,
     ray,
     spark,
+    train_job,
     volcano,
 )
+from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
 
 _WRAPPABLE: Final[tuple[JobReader, ...]] = (
@@ -25,13 +34,8 @@ _WRAPPABLE: Final[tuple[JobReader, ...]] = (
     apps.StatefulSetReader(),
     job_set.JobSetReader(),
     leader_worker_set.LeaderWorkerSetReader(),
-    kubeflow.PyTorchJobReader(),
-    kubeflow.MPIJobReader(),
-    kubeflow.TrainingJobReader("TFJob", "tfReplicaSpecs"),
-    kubeflow.TrainingJobReader("XGBoostJob", "xgbReplicaSpecs"),
-    kubeflow.TrainingJobReader("PaddleJob", "paddleReplicaSpecs"),
-    kubeflow.TrainingJobReader("JAXJob", "jaxReplicaSpecs"),
-    kubeflow.TrainJobReader(),
+    *kubeflow.KUBEFLOW_READERS,
+    train_job.TrainJobReader(),
     ray.RayJobReader(),
     ray.RayClusterReader(),
     spark.SparkApplicationReader(),
@@ -46,11 +50,46 @@ READERS: Final[tuple[JobReader, ...]] = (
 )
 
 
-class _Readers(dict[str, JobReader]):
+class Readers(dict[str, JobReader]):
+    """Readers by the name of their kind with its API group: `Job.batch`. For other names, `[]` is general."""
+
     def __missing__(self, name: str) -> JobReader:
         kind, _, group = name.partition(".")
         return GeneralReader(general_kind(kind, group))
 
 
-READER_OF: Final = _Readers({reader.declared.name: reader for reader in READERS})
-"""By the name of the kind with its API group: `Job.batch`. For other names, `[]` gives a general reader."""
+READER_OF: Final = Readers({reader.declared.name: reader for reader in READERS})
+"""The built-in kinds alone. Where there is a State, use `readers_in`."""
+
+
+def readers_with(declarations: Iterable[JobKind]) -> Readers:
+    """Return the built-in readers, and one for each of a user's `declarations`."""
+    own = {each.job_kind.qualified: _declared_reader(each) for each in declarations}
+    return Readers({**READER_OF, **{name: own[name] for name in sorted(own) if name not in READER_OF}})
+
+
+def readers_in(state: State) -> Readers:
+    """Return the built-in readers, and those of the kinds that the log of `state` declares."""
+    logged = state.read_objects.get(JOB_KIND.name)
+    return _readers_of_bodies(*(each.body for each in list(logged.values()))) if logged else READER_OF
+
+
+@lru_cache(maxsize=32)
+def _readers_of_bodies(*bodies: bytes) -> Readers:
+    """A declaration that was redacted, or is of a later release, leaves its kind to the general reader."""
+    declarations = []
+    for body in bodies:
+        with suppress(ValueError):
+            declarations.append(read_job_kind(msgspec.json.decode(body)))
+    return readers_with(declarations)
+
+
+_declared_reader: Final = lru_cache(maxsize=256)(DeclaredReader)
+
+
+def kind_names(readers: Iterable[JobReader]) -> frozenset[str]:
+    """Return the kinds of `readers` as subjects and owner references have them, without API group."""
+    return frozenset(reader.declared.kind.name for reader in readers)
+
+
+REPEATING_KINDS: Final = kind_names(each for each in READERS if each.repeats)

@@ -16,7 +16,7 @@ from ganger.domain.workloads.jobs.makers import Makers, ManifestsAt
 from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership_in
 from ganger.domain.workloads.jobs.pods_of_jobs import left_beside, made_by_ganger
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 __all__ = ["JobPart", "JobView"]
@@ -105,7 +105,7 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
 def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
     """`node` with the Pods that it has and lacks. It and the parts below that count are added to `parts`."""
     part = parts[node] = _part(state, node)
-    reader = _reader_of(node)
+    reader = part.reader
     children = every = [_walk(state, child, parts) for child in node.children]
     if reader is not None:
         children = list(reader.current(every))
@@ -130,16 +130,16 @@ def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChil
     return JobChild(part, pods, None if missing is None else [role for role in missing if role.number > 0])
 
 
-def _reader_of(node: JobNode) -> JobReader | None:
-    kind = node.owner.qualified
-    return READER_OF[kind] if kind in READER_OF or node.read is not None else None
+def _reader_of(state: State, node: JobNode) -> JobReader | None:
+    kind, readers = node.owner.qualified, readers_in(state)
+    return readers[kind] if kind in readers or node.read is not None else None
 
 
 def _part(state: State, node: JobNode) -> JobPart:
-    reader = _reader_of(node)
+    reader = _reader_of(state, node)
     if reader is None:
         return JobPart(node.ref, node.owner.uid, problem="it was not read")
-    part = JobPart(node.ref, node.owner.uid, reader.declared)
+    part = JobPart(node.ref, node.owner.uid, reader)
     if node.read is None:
         is_gone = is_kind_read(state, reader.declared, node.ref.namespace)
         return part._replace(problem="it does not exist or was not saved" if is_gone else "it was not read")

@@ -57,6 +57,13 @@ def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fiel
     return {**dict.fromkeys(plain.split(), Value.PLAIN), **dict.fromkeys(names.split(), Value.NAME), **others}
 
 
+def merged_fields(first: Fields | Value, second: Fields | Value) -> Any:
+    """Return the fields that either keeps. Where they disagree, `second` decides."""
+    if isinstance(first, Value) or isinstance(second, Value):
+        return second
+    return {**first, **{name: merged_fields(first.get(name, {}), each) for name, each in second.items()}}
+
+
 def fields_of(struct: type[msgspec.Struct]) -> Fields:
     """Return the fields that are read when an object is decoded as `struct`."""
     return {field.encode_name: _inner(field.type) or Value.PLAIN for field in msgspec.structs.fields(struct)}

@@ -9,11 +9,12 @@ from ganger.cli.files import Manifests, naming_the_place
 from ganger.cli.named_objects import existing
 from ganger.cli.targets import NamedObject
 from ganger.domain.kube.kinds import KINDS, known_kind
+from ganger.domain.workloads.jobs.registry import Readers
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any
 from ganger.whatif.node_changes import NodeChanges, NodesLike
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unknown_kinds import is_unknown_job, unknown_jobs
+from ganger.whatif.unknown_kinds import unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, as_wanted
 from ganger.why.trial.editing import declared_for
 from ganger.worker.batch import RequestOutcome
@@ -39,14 +40,13 @@ class AskedChanges:
                 metadata["namespace"] = self.namespace
         return manifests
 
-    @property
-    def unknown(self) -> list[SubmittedJob]:
+    def unknown(self, readers: Readers) -> list[SubmittedJob]:
         """The jobs of unknown kinds, which `make` leaves out. Raises CannotDo for one without a name."""
         if self.apply is None:
             return []
         with naming_the_place(self.apply):
-            unknown_jobs(self.apply)  # `manifests` does not know the place of each
-        return unknown_jobs(self.manifests)
+            unknown_jobs(self.apply, readers)  # `manifests` does not know the place of each
+        return unknown_jobs(self.manifests, readers)
 
     def make(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
@@ -59,7 +59,7 @@ class AskedChanges:
         outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with naming_the_place(self.apply):
-                outcomes += apply_any(cluster, [each for each in self.manifests if not is_unknown_job(each)])
+                outcomes += apply_any(cluster, self.manifests)
         return outcomes
 
 

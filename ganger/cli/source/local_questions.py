@@ -103,6 +103,7 @@ class LocalQuestions:
 
     def whatif(self, asked: "Simulation") -> "WhatIf":
         """Only `asked.save` writes to the store."""
+        from ganger.domain.workloads.jobs.registry import readers_in
         from ganger.history.times.moments import span_of
         from ganger.whatif.whatif import whatif
 
@@ -115,7 +116,7 @@ class LocalQuestions:
             save=asked.save,
             nodes=asked.changes.nodes,
             all_waiting=asked.all_waiting,
-            unknown=asked.changes.unknown,
+            unknown=asked.changes.unknown(readers_in(self.cluster.state)),
         )
 
     def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":

@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.domain.workloads.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.history.lookup.deleted import NEWEST
@@ -37,9 +37,12 @@ class JobFinder:
 
     def __init__(self, cluster: Cluster, state: State, namespace: str, *, only: bool) -> None:
         self._cluster, self._state, self._namespace, self._only = cluster, state, namespace, only
+        self._readers = readers_in(state)
 
     def of_kind(self, kind: str, name: str) -> Meant:
         """The job `kind/name`. `kind` is in singular, plural or short."""
+        short = (each.declared.kind for each in self._readers.values() if kind in each.declared.kind.short)
+        kind = next((each.singular for each in short if not is_workload(kind)), kind)
         word = kind_word(kind)
         if found := self._called(word, name, self._namespace) or self._deleted(name, word, self._namespace):
             return found[0]
@@ -153,7 +156,7 @@ class JobFinder:
         """The jobs whose objects the log had before the position of the State."""
         log = self._cluster.log
         found: list[Ref] = []
-        kinds = (kind for kind in READER_OF if kind in self._state.read_objects)
+        kinds = (kind for kind in self._readers if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
             keys = log.keys_with(kind, name, page=NEWEST, newest_first=True)
             refs = (Ref.of(f"{kind}/{key}") for key in keys)
@@ -169,7 +172,9 @@ class JobFinder:
     def _not_allowed(self, kind: str, name: str) -> NotFound | None:
         """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
         word = kind_word(kind)
-        declared = next((each.declared for key, each in READER_OF.items() if kind_word(key) == word), None)
+        declared = next(
+            (each.declared for key, each in self._readers.items() if kind_word(key) == word), None
+        )
         if declared is not None and is_kind_read(self._state, declared, self._namespace):
             return None
         unread = refused_kind(self._state, word) if declared is None else declared.kind
@@ -184,7 +189,7 @@ class JobFinder:
         read = (
             each
             for each in job_kinds_in(self._state)
-            if each in self._state.read_objects or each not in READER_OF
+            if each in self._state.read_objects or each not in self._readers
         )
         if not any(_is_called(each, word) for each in read):
             return None

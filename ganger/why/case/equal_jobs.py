@@ -21,7 +21,6 @@ from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_scope import is_list
 from ganger.history.history import attempt_in
 from ganger.why.case.case import Case
@@ -126,7 +125,7 @@ def _of_job(case: Case) -> Hashable:
 def _of_templates(case: Case) -> Hashable:
     """No check of a Pod that is yet to be created reads the labels that name its job."""
     top = case.job.parts[0]
-    assert top.declared is not None
+    assert top.reader is not None
     assert top.manifest is not None
     assert top.facts is not None
 
@@ -137,7 +136,7 @@ def _of_templates(case: Case) -> Hashable:
         labels = {k: v for k, v in (metadata.get("labels") or {}).items() if v not in (top.ref.name, top.uid)}
         return role._replace(marks=(), template={**role.template, "metadata": {**metadata, "labels": labels}})
 
-    reserved = READER_OF[top.declared.name].reserved(top.manifest, top.facts)
+    reserved = top.reader.reserved(top.manifest, top.facts)
     roles = [list(map(anonymous, each)) for each in (reserved, case.job.missing)]
     return case.ref.namespace, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
 

@@ -17,7 +17,6 @@ from ganger.domain.state.gating import GANG_MINIMUM, minimum_in
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
@@ -73,7 +72,7 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
         return None
     roles = () if top.facts is None or top.facts.is_autoscaled else top.facts.roles
     role = max(roles, key=lambda each: each.number, default=None)
-    if role is None or top.declared is None or top.manifest is None or not role.path:
+    if role is None or top.reader is None or top.manifest is None or not role.path:
         return None
     total = sum(each.number for each in roles)
     labelled = [each for each in roles if _labelled_minimum(each) > total - by]
@@ -91,7 +90,7 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
             return None
         whose = f"{role.name} in " if len(roles) > 1 else ""
         names = ["minReplicas", name] if (fields.get("minReplicas") or 0) > size else [name]
-        group = top.declared.kind.group
+        group = top.reader.declared.kind.group
         patches = tuple(kubectl_set(top.ref, (*holder, each), size, group=group) for each in names)
         changes: dict[FieldPath, int | str] = {(*holder, each): size for each in names}
         changes |= {(*each.path, "metadata", "labels", GANG_MINIMUM): str(total - by) for each in labelled}
@@ -101,7 +100,7 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
             patches = (kubectl_replace(top.ref, changes, group=group),)
             if not _has_open_labels(top):
                 step = further_step(case, is_template=True)
-                patches = patches if not step or READER_OF[top.declared.name].in_the_way else ()
+                patches = patches if not step or top.reader.in_the_way else ()
         return Remedy(
             kind=LOWER_MINIMUM,
             phrase=(
@@ -111,13 +110,15 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
                 *step,
             ),
             edits=tuple(
-                ChangeObject(top.declared.name, top.ref.key, partial(_set, path[:-1], str(path[-1]), value))
+                ChangeObject(
+                    top.reader.declared.name, top.ref.key, partial(_set, path[:-1], str(path[-1]), value)
+                )
                 for path, value in changes.items()
             ),
             subjects=(top.ref.subject,),
             before=str(fields[name]),
             after=str(size),
-            commands=() if READER_OF[top.declared.name].keeps_its_size else patches,
+            commands=() if top.reader.keeps_its_size else patches,
         )
     return None
 
@@ -252,7 +253,7 @@ def lower_own_minimum(case: Case, found: Remedy) -> Remedy | None:
 def further_step(case: Case, *, is_template: bool) -> Phrase:
     """What its user must do besides, for a change of the template, or else of the size, to reach the Pods."""
     top = _top_of(case)
-    if (reader := None if top is None or top.declared is None else READER_OF[top.declared.name]) is None:
+    if (reader := None if top is None else top.reader) is None:
         return ()
     if reader.in_the_way:
         is_needed = case.job.pending and (is_template or not reader.rolls_out)

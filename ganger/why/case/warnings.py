@@ -15,7 +15,6 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.manifests import sections_of
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.kept.verdicts import GATED
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, PROGRESS, ROUTINE, is_eviction
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -62,11 +61,12 @@ def _of_controllers(case: Case) -> Iterator[Warned]:
     job = case.job
     made = max((pod.created_us for pod in job.pods), default=0)
     for part in job.parts:
-        reader = None if part.declared is None else READER_OF[part.declared.name]
-        routine = reader and reader.routine_warning
+        routine = part.reader and part.reader.routine_warning
         said = (s for s in case.said(part.uid) if not (routine and routine.match(f"{s.reason} {s.message}")))
         yield from _events(part.ref, said, since=made)
-        yield from _failed(part.ref, _conditions(part.manifest, reader.controller if reader else ""))
+        yield from _failed(
+            part.ref, _conditions(part.manifest, part.reader.controller if part.reader else "")
+        )
     placed = max([made, *(pod.started_us or 0 for pod in job.pods)])
     of_pods = {pod.uid for pod in job.pods}  # a gang without an object has the uid of one of its Pods
     for group in (each for each in _groups(case) if each.uid not in of_pods):

@@ -20,7 +20,6 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.reader import JobPart, is_active, role_index
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.checks.started import runs
 
@@ -66,9 +65,9 @@ def with_outdated_pods(case: Case, findings: Sequence[Finding]) -> Sequence[Find
 
 
 def _can_get_new_template(part: JobPart) -> bool:
-    if part.declared is None or part.facts is None or part.facts.has_ended:
+    if part.reader is None or part.facts is None or part.facts.has_ended:
         return False
-    return not READER_OF[part.declared.name].has_fixed_template
+    return not part.reader.has_fixed_template
 
 
 def _outdated(

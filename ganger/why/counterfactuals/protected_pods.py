@@ -10,12 +10,13 @@ from typing import Final
 from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, near, spread_over
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
 
 _OF_NODES: Final = ("DaemonSet", "Node")
 """The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
 
-SERVICES: Final = ("Deployment", "RayCluster", "ReplicaSet", "ReplicationController", "StatefulSet")
+SERVICES: Final = {"ReplicationController", *kind_names(each for each in READERS if each.replaces_succeeded)}
 """The owners of Pods that serve others: operators, webhooks, databases, the head of a cluster."""
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000

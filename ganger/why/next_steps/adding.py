@@ -10,7 +10,6 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.workloads.jobs.reader import JobReader
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.examined import standstills_among
 from ganger.why.checks.common.program_logs import log_step, stalled_us
@@ -104,12 +103,12 @@ def _advice(case: Case, main: Finding) -> Iterator[Remedy]:
 def _lock_holders(case: Case, finding: Finding) -> list[tuple[Ref]]:
     """The jobs of the same kind that have not ended, and hold a lock which the message names."""
     top = case.job.parts[0] if case.job.parts else None
-    if top is None or top.declared is None or finding.said is None:
+    if top is None or top.reader is None or finding.said is None:
         return []
-    reader, words = READER_OF[top.declared.name], set(finding.said.message.split())
+    reader, words = top.reader, set(finding.said.message.split())
     return [
         (Ref.of(f"{top.ref.kind}/{key}"),)
-        for key, other in sorted(case.state.read_objects.get(top.declared.name, {}).items())
+        for key, other in sorted(case.state.read_objects.get(reader.declared.name, {}).items())
         if key != top.ref.key and words.intersection(_locks_of(reader, other.manifest))
     ]
 

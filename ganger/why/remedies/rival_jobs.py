@@ -23,7 +23,6 @@ from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -105,9 +104,9 @@ def _after(case: Case, remedy: Remedy) -> Case | None:
     if (after := case.after(remedy.edits)) is None:
         return None
     gone = [after.state.pods[key] for key in remedy.evicts if key in after.state.pods]
-    top = case.job.parts[0].declared if is_about_job(case) else None
+    top = case.job.parts[0].reader if is_about_job(case) else None
     if top is not None and harm_of(remedy) >= Harm.RECREATES and _is_submitted_again(remedy):
-        gone += () if READER_OF[top.name].rolls_out else after.job.bound
+        gone += () if top.rolls_out else after.job.bound
     if not gone:
         return after
     deletions = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in gone)

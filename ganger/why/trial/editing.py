@@ -33,10 +33,10 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in
 from ganger.domain.workloads.jobs.viewing import JobView, view_of
 from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.other_kinds import other_kind_named
+from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.why.counterfactuals.search_context import as_asked
@@ -90,17 +90,18 @@ def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
 # Edits of kinds that are only read, and what the controller of a job does after one.
 
 
-def declared_for(manifest: Mapping[str, Any]) -> ReadKind | None:
+def declared_for(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> ReadKind | None:
     """The kind of `manifest`, if that is only read."""
-    return _DECLARED.get(qualified_kind(manifest))
+    kind = qualified_kind(manifest)
+    return readers[kind].declared if kind in readers else _DECLARED.get(kind)
 
 
-def read_kind_of(edit: Edit) -> ReadKind | None:
+def read_kind_of(edit: Edit, readers: Readers) -> ReadKind | None:
     """The kind of the object that `edit` changes, if that is only read."""
     if isinstance(edit, PutObject):
-        return declared_for(edit.manifest)
+        return declared_for(edit.manifest, readers)
     if isinstance(edit, ChangeObject | DeleteObject):
-        return _DECLARED.get(edit.kind) or other_kind_named(edit.kind)
+        return readers[edit.kind].declared if is_job_kind(edit.kind) else _DECLARED.get(edit.kind)
     return None
 
 
@@ -115,9 +116,8 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
     key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
-    ref, reader = Ref.of(f"{kind.kind.name}/{key}"), READER_OF.get(kind.name)
-    if other_kind_named(kind.name):
-        reader = READER_OF[kind.name]
+    ref = Ref.of(f"{kind.kind.name}/{key}")
+    reader = readers_in(state)[kind.name] if is_job_kind(kind.name) else None
     known = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
         manifest = _applied(

@@ -97,12 +97,13 @@ class Trial:
         once. One with another template or size loses those that wait, or all in a rollout. With `at_once`, no
         other deletion takes time either.
         """
+        from ganger.domain.workloads.jobs.registry import readers_in
         from ganger.why.trial.editing import make, read_edit, read_kind_of
 
         plain: list[Edit] = []
         batch, gone = self.new_batch(), dict[Payload, None]()
         for edit in edits:
-            kind = read_kind_of(edit)
+            kind = read_kind_of(edit, readers_in(self.state))
             if gone and not (kind and isinstance(edit, DeleteObject)):
                 self._append(gone)
                 batch, gone = self.new_batch(), {}

@@ -22,7 +22,6 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.creation.missing_pods import creation_of
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import first_equal
 from ganger.why.case.job_gpus import Counted, counts_in, of_pods, of_template
@@ -77,8 +76,8 @@ def _wanted(case: Case) -> Iterator[Counted]:
     """With the missing Pods that it could start without, and the later ones that a queue admits at once."""
     job = case.job._replace(needed=None)
     top = job.parts[0] if job.parts else None
-    if top and top.declared and top.manifest and top.facts and top.facts.suspended and not job.pods:
-        reserved = READER_OF[top.declared.name].reserved(top.manifest, top.facts)
+    if top and top.reader and top.manifest and top.facts and top.facts.suspended and not job.pods:
+        reserved = top.reader.reserved(top.manifest, top.facts)
         if reserved != top.facts.roles:
             job = job._replace(missing=tuple(reserved))
     yield from of_pods(case, list(filter(is_active, job.pods)))

@@ -17,7 +17,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, plural, so_many
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.read_scope import is_forbidden, recorded_namespaces
@@ -165,7 +165,7 @@ def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> It
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"
     elif refused := [
         reader.declared.kind.resource
-        for reader in READER_OF.values()
+        for reader in readers_in(state).values()
         if is_forbidden(state, reader.declared.kind)
         and not any(is_kind_read(state, reader.declared, place) for place in recorded or [namespace or ""])
     ]:
@@ -190,6 +190,6 @@ def _not_looked_at(state: State, namespace: str | None, recorded: set[str] | Non
 def _kinds_read(state: State, namespace: str | None, recorded: set[str] | None) -> list[str]:
     """The kinds of job of which all objects are known. Of a kind without a reader, some may be skipped."""
     asked = recorded if recorded and namespace is None else {namespace or ""}
-    listed = {name for name, _ in state.listed}
-    kinds = (READER_OF[name].declared for name in job_kinds_in(state) if name in READER_OF or name in listed)
+    readers, listed = readers_in(state), {name for name, _ in state.listed}
+    kinds = (readers[name].declared for name in job_kinds_in(state) if name in readers or name in listed)
     return [each.kind.name for each in kinds if any(is_kind_read(state, each, place) for place in asked)]

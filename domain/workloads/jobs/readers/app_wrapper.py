@@ -41,6 +41,8 @@ class _Component(NamedTuple):
 class AppWrapperReader(GeneralReader):
     """Until it has made its components, their `readers` say which Pods it wants."""
 
+    is_managed_by_kueue = True
+
     def __init__(self, readers: Sequence[JobReader]) -> None:
         self._readers = {reader.declared.name: reader for reader in readers}
         general = general_kind("AppWrapper", "workload.codeflare.dev", "v1beta2")

@@ -36,6 +36,8 @@ class ReplicaSetReader(JobReader):
     )
     controller = "replicaset-controller"
     replaces_succeeded = True
+    is_service = True
+    has_lone_replicas = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, _ = sections_of(manifest)
@@ -62,6 +64,7 @@ class DeploymentReader(ReplicaSetReader):
     )
     controller = "deployment-controller"
     can_be_queued = False
+    is_managed_by_kueue = True
     rolls_out = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
@@ -129,6 +132,8 @@ class StatefulSetReader(ReplicaSetReader):
     )
     controller = "statefulset-controller"
     rolls_out = True
+    has_lone_replicas = False
+    is_managed_by_kueue = True
     in_the_way = "its Pods that wait"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:

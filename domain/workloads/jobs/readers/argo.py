@@ -32,7 +32,7 @@ def _with_waiting_steps(status: dict[str, Any]) -> dict[str, Any]:
 
 
 WORKFLOW: Final = ReadKind(
-    Kind(name="Workflow", group="argoproj.io", versions=("v1alpha1",), plural="workflows"),
+    Kind(name="Workflow", group="argoproj.io", versions=("v1alpha1",), plural="workflows", short=("wf",)),
     fields(
         spec=fields("suspend"),
         status=fields(

@@ -1,15 +1,16 @@
 """Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from ganger.domain.kube.job_indexes import count_indexes
+from ganger.domain.admission import faults
+from ganger.domain.errors import FieldError
+from ganger.domain.kube.job_indexes import JOB_NAME, count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING, decides_own_group, gang_minimum
-from ganger.domain.workloads.jobs.owners import JOB_NAME
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
@@ -68,13 +69,18 @@ class BatchJobReader(JobReader):
         if_managed="ready",
     )
     controller = "job-controller"
+    name_label = JOB_NAME
+    managers = ("kubernetes.io/job-controller",)
+    public_labels = ("job-name",)
     has_fixed_template = True
+    is_managed_by_kueue = True
+    returns_quota_early = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)
         number = pods_at_once(spec, status.number("succeeded", 0), _given_up(status))
         suspended = spec.if_true("suspend")
-        manager, ready = spec.manager("kubernetes.io/job-controller"), status.number("ready", 0)
+        manager, ready = spec.manager(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
         is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(
@@ -84,12 +90,19 @@ class BatchJobReader(JobReader):
             succeeded=status.condition(self.controller, "Complete", "SuccessCriteriaMet"),
             failed=status.condition(self.controller, "Failed", "FailureTarget"),
             zero=spec.if_zero("parallelism"),
-            deadline=None if suspended else spec.deadline(status.time("startTime")),
+            deadline=None if suspended else status.after_start(spec.number("activeDeadlineSeconds", None)),
             manager=manager,
             operator_status=runs if manager and 0 < number <= ready else None,
             blocked=status.condition(self.controller, "SchedulingBlocked"),
             enough_to_work=1 if is_sweep else None,
         )
+
+    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+        least = Section(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
+        parallelism = Section(manifest).at("spec").number("parallelism", 1)
+        if least.isascii() and least.isdecimal() and not 0 < int(least) < parallelism:
+            rule = f"Kueue needs more than 0, and less than spec.parallelism ({parallelism})"
+            yield faults.invalid(f"metadata.annotations[{MIN_PARALLELISM}]", least, rule)
 
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
@@ -113,6 +126,8 @@ class CronJobReader(JobReader):
         ),
     )
     controller = "cronjob-controller"
+    child_names = (("Job", r"(.+)-\d{8,}"),)  # with the minute for which it is made, counted from 1970
+    repeats = True
     can_be_queued = False
     in_the_way = "its present Job"
 

@@ -11,6 +11,7 @@ from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.reader import (
+    UNKNOWN_CONTROLLER,
     JobChild,
     JobFacts,
     JobReader,
@@ -44,9 +45,10 @@ def general_kind(name: str, group: str, version: str = "") -> ReadKind:
 
 
 class GeneralReader(JobReader):
+    has_general_status = True
     unknown_pods: ClassVar[str] = "ganger does not know which Pods its controller will make"
 
-    def __init__(self, declared: ReadKind, controller: str = "its controller") -> None:
+    def __init__(self, declared: ReadKind, controller: str = UNKNOWN_CONTROLLER) -> None:
         self.declared, self.controller = declared, controller
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:

@@ -6,7 +6,6 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.owners import JOB_SET_NAME
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
@@ -21,6 +20,7 @@ from ganger.domain.workloads.jobs.reader import (
 from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields
 
+JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
 BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
@@ -58,7 +58,12 @@ class JobSetReader(JobReader):
         if_managed="ready",
     )
     controller = "jobset-controller"
+    name_label = JOB_SET_NAME
+    labelled_child = "Job"
+    managers = ("jobset.sigs.k8s.io/jobset-controller",)
     keeps_its_size = True
+    is_managed_by_kueue = True
+    returns_quota_early = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)
@@ -82,7 +87,7 @@ class JobSetReader(JobReader):
                 )
                 pods = pods._replace(domains=domains)
             roles.append(pods)
-        manager = spec.manager("jobset.sigs.k8s.io/jobset-controller")
+        manager = spec.manager(*self.managers)
         ready = sum(each.number("ready", 0) for each in status.each("replicatedJobsStatus"))
         runs = manager and 0 < begun - sum(succeeded.values()) <= ready
         return JobFacts(

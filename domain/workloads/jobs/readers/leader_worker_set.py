@@ -7,7 +7,6 @@ from typing import Any, Final
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.owners import LEADER_WORKER_SET_NAME
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
@@ -21,6 +20,7 @@ from ganger.domain.workloads.jobs.reader import (
 )
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 
+LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
 _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
@@ -59,7 +59,11 @@ class LeaderWorkerSetReader(JobReader):
         annotations=(EXCLUSIVE_GROUPS,),
     )
     controller = "lws-controller"
+    name_label = LEADER_WORKER_SET_NAME
+    labelled_child = "StatefulSet"
+    is_service = True
     rolls_out = True
+    is_managed_by_kueue = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, status = sections_of(manifest)

@@ -1,13 +1,14 @@
 """RayCluster, RayJob and RayService. Source: KubeRay, ray.io/v1."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from ganger.domain.admission import faults
+from ganger.domain.errors import FieldError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.owners import RAY_CLUSTER_NAME
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
@@ -24,6 +25,7 @@ from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
+_ORIGIN: Final = "ray.io/originated-from-cr-name"
 _NODE_TYPE: Final = "ray.io/node-type"
 _CLUSTER_SPEC: Final = fields(
     "suspend enableInTreeAutoscaling",
@@ -154,12 +156,15 @@ class RayClusterReader(JobReader):
         fields(spec=_CLUSTER_SPEC),
     )
     controller = "kuberay-operator"
+    name_label = "ray.io/cluster"
+    managers = (_OPERATOR,)
+    is_managed_by_kueue = True
     replaces_succeeded = True
     ends = False
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         name, spec, _ = sections_of(manifest)
-        roles = _roles(spec, {RAY_CLUSTER_NAME: name})
+        roles = _roles(spec, {self.name_label: name})
         return JobFacts(
             roles,
             suspended=spec.if_true("suspend"),
@@ -172,6 +177,9 @@ class RayClusterReader(JobReader):
 
 class RayServiceReader(GeneralReader):
     """Until it has made a RayCluster, it wants the Pods of `rayClusterConfig`."""
+
+    name_label = _ORIGIN
+    is_managed_by_kueue = True
 
     def __init__(self) -> None:
         kept = fields(
@@ -215,6 +223,10 @@ class RayJobReader(JobReader):
         ),
     )
     controller = "kuberay-operator"
+    name_label = _ORIGIN
+    labelled_child = "RayCluster"
+    child_names = (("Job", "(.+)"), ("RayCluster", r"(.+?)(?:-raycluster)?-[a-z0-9]{5}"))
+    is_managed_by_kueue = True
     keeps_its_size = True
     ends = True
 
@@ -241,10 +253,17 @@ class RayJobReader(JobReader):
             suspended=suspended,
             succeeded=said if stage == "Complete" and not has_failed else None,
             failed=said if has_failed else None,
-            deadline=None if suspended else spec.deadline(status.time("startTime")),
+            deadline=None if suspended else status.after_start(spec.number("activeDeadlineSeconds", None)),
             manager=spec.manager(_OPERATOR),
             unchecked=_unchecked(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
         )
+
+    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+        """Source: Kueue 0.19, rayjob_webhook.go."""
+        spec = Section(manifest).at("spec")
+        if queue and spec.at("rayClusterSpec").fields and not spec.if_true("shutdownAfterJobFinishes"):
+            rule = "must be true in a queue of Kueue, since the RayCluster would keep its quota after the job"
+            yield faults.invalid("spec.shutdownAfterJobFinishes", False, rule)
 
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]

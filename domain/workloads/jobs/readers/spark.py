@@ -11,7 +11,6 @@ import msgspec
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.owners import SPARK_NAME
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
 from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
@@ -24,6 +23,7 @@ from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 UNREAD: Final = "unreadSparkConf"
 """The derived field that names the properties which shape the Pods, and whose values are not kept."""
 
+_NAME_LABEL: Final = "sparkoperator.k8s.io/app-name"
 _ROLES: Final = ("driver", "executor")
 _OF_ROLE: Final = {
     "cores": "spark.{}.cores",
@@ -143,6 +143,7 @@ class SparkApplicationReader(JobReader):
         derive=unread_properties,
     )
     controller = "spark-operator"
+    name_label = _NAME_LABEL
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """With dynamic allocation, Spark lets executors go down to their minimum.
@@ -215,7 +216,7 @@ def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
     if context := pod.at("securityContext").fields:
         container["securityContext"] = context
     template = {
-        "metadata": {"labels": {**pod.at("labels").fields, SPARK_NAME: name, **marks}},
+        "metadata": {"labels": {**pod.at("labels").fields, _NAME_LABEL: name, **marks}},
         "spec": {"containers": [container], **{field: value for field, value in placing.items() if value}},
     }
     return PodRole(role, number, template, (), tuple(marks.items()))

@@ -7,7 +7,6 @@ from typing import Any
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.owners import VOLCANO_JOB_NAME
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, Order, PodRole
 from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 
@@ -32,6 +31,7 @@ class VolcanoJobReader(JobReader):
         ),
     )
     controller = "vc-controller-manager"
+    name_label = "volcano.sh/job-name"
     makes_first = "PodGroup"
     routine_warning = re.compile("PodGroupPending ")
     ends = True
@@ -64,7 +64,10 @@ def _role(name: str, spec: Section, task: Section, index: int) -> PodRole:
     """The scheduler and the priority of the Job are the defaults of its Pods."""
     called = task.text("name") or f"default{index}"
     role = task.role(
-        called, task.number("replicas", 0), {"volcano.sh/task-spec": called}, {VOLCANO_JOB_NAME: name}
+        called,
+        task.number("replicas", 0),
+        {"volcano.sh/task-spec": called},
+        {VolcanoJobReader.name_label: name},
     )
     defaults = {"schedulerName": spec.text("schedulerName") or "volcano"}
     if spec.text("priorityClassName"):

@@ -14,7 +14,6 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.kept.declaration import (
     MIN_PARALLELISM,
@@ -135,9 +134,9 @@ def _pod_sets(
 
 
 def _reserved_roles(top: JobPart) -> Sequence[PodRole]:
-    if top.facts is None or top.declared is None or top.manifest is None:
+    if top.facts is None or top.reader is None or top.manifest is None:
         return ()
-    return READER_OF[top.declared.name].reserved(top.manifest, top.facts)
+    return top.reader.reserved(top.manifest, top.facts)
 
 
 def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:

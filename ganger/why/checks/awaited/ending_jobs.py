@@ -16,7 +16,7 @@ from ganger.domain.state.deadlines import longest_run
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.refused import Demand
 from ganger.domain.workloads.jobs.ownership import ownership_in
-from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.standstill import standstill_of
@@ -66,7 +66,8 @@ def _ends_by_kind(case: Case) -> dict[str, bool]:
     """By the key of a Pod, whether it ends, if a kind above it decides that. The highest such kind does."""
     state, ends = case.state, dict[str, bool]()
     for reader in sorted(
-        (each for each in READERS if each.ends is not None), key=lambda each: bool(each.ends)
+        (each for each in readers_in(state).values() if each.ends is not None),
+        key=lambda each: bool(each.ends),
     ):
         for key in state.read_objects.get(reader.declared.name, ()):
             ref = Ref.of(f"{reader.declared.kind.name}/{key}")
@@ -84,7 +85,7 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
     job = case.job_of(pod)
     if job.kind == POD_GROUP and case.state.groups[job.key].foreign and len(case.about(job).job.pods) == 1:
         return Ref.of(pod.subject)
-    if job.kind != "CronJob":
+    if job.kind not in REPEATING_KINDS:
         return job
     *_, run, _ = ownership_in(case.state, case.makers, pod.namespace).node_of[pod.subject].line
     return run.ref

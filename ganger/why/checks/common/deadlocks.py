@@ -10,11 +10,16 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.wording import number_of
 from ganger.domain.workloads.jobs.reader import Progress
+from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.job_edits import deleting
 from ganger.why.checks.common.pod_faults import advice
 
-SERVICE_KINDS: Final = ("DaemonSet", "Deployment", "ReplicaSet", "ReplicationController")
+SERVICE_KINDS: Final = {
+    "DaemonSet",
+    "ReplicationController",
+    *kind_names(each for each in READERS if each.has_lone_replicas),
+}
 """The Pods of these kinds do not wait for each other."""
 
 

@@ -12,8 +12,6 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
-from ganger.domain.workloads.jobs.readers.general import GeneralReader
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 
 _QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
@@ -34,7 +32,7 @@ def going_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
 
 def warnings_of(case: Case, part: JobPart) -> Iterator[Quoted]:
     """The Events about `part` that say something of their own, the newest first."""
-    routine = None if part.declared is None else READER_OF[part.declared.name].routine_warning
+    routine = part.reader and part.reader.routine_warning
     return (
         said
         for said in case.said(part.uid)
@@ -86,7 +84,7 @@ def queue_named(*parts: JobPart) -> str:
 
 def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
     """Whether the suspension of `part` is Kueue's, which ends it when it admits the job."""
-    if part.declared is None or not READER_OF[part.declared.name].can_be_queued:
+    if part.reader is None or not part.reader.can_be_queued:
         return False
     if queue_named(part, case.job.parts[0]):
         return True
@@ -115,8 +113,8 @@ def setting(kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: o
 
 
 def is_general(part: JobPart) -> bool:
-    """Whether the kind of `part` has no reader that knows its Pods."""
-    return part.declared is None or isinstance(READER_OF[part.declared.name], GeneralReader)
+    """Whether the kind of `part` has no reader that knows its status."""
+    return part.reader is None or part.reader.has_general_status
 
 
 def look_at(part: JobPart, *phrase: str) -> Remedy:

@@ -14,11 +14,10 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import OPERATORS, WATCHED, Operator, is_like_operator
+from ganger.domain.workloads.jobs.operators import WATCHED, Operator, is_like_operator
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
@@ -98,13 +97,10 @@ def has_no_status(part: JobPart) -> bool:
 
 def operator_of(part: JobPart) -> Operator:
     """The operator of an unknown kind is expected to have a word of that kind in its name."""
-    if part.declared is not None:
-        if "." not in part.declared.kind.group:
-            return OF_KUBERNETES
-        if part.ref.kind == "MPIJob" and (part.manifest or {}).get("apiVersion") == "kubeflow.org/v1":
-            return Operator("(?:mpi|training)-operator")
-        if known := OPERATORS.get(READER_OF[part.declared.name].controller):
-            return known
+    if part.declared is not None and "." not in part.declared.kind.group:
+        return OF_KUBERNETES
+    if part.reader is not None and (known := part.reader.operator(part.manifest)):
+        return known
     words = (each.lower() for each in (part.ref.kind, *_WORD.findall(part.ref.kind)) if len(each) > 2)
     return Operator("|".join(re.escape(each) for each in words if each not in _IN_MANY_KINDS) or "(?!)")
 
@@ -130,14 +126,14 @@ def _best_pod(case: Case, found: _Installation) -> Pod:
 
 def _absent(case: Case, operator: Operator) -> _Diagnosis:
     top = case.job.parts[0]
-    if operator is OF_KUBERNETES or top.declared is None:
+    if operator is OF_KUBERNETES or top.reader is None:
         return _Diagnosis()  # a managed cluster does not show its control plane
     if is_like_pseudonym(case.ref.name):
         return _Diagnosis([("ganger cannot tell whether its operator runs: the names seem to be redacted",)])
     if not _knows_all_pods(case):
         return _Diagnosis([("ganger cannot tell whether its operator runs: not all Pods were read",)])
-    name = READER_OF[top.declared.name].controller
-    if name not in OPERATORS:
+    name = top.reader.controller
+    if top.reader.operator(top.manifest) is None:
         clause = f"no Pod is named like an operator of {top.ref.kind}, so it may not be installed"
         name = f"the operator of {top.ref.kind}"
     elif has_no_status(top):

@@ -15,7 +15,6 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.operators import Operator
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, stored_workload
 from ganger.why.checks.common.job_parts import metadata_of
@@ -55,9 +54,7 @@ def program_of(case: Case, stage: Stage) -> Program:
             return Program("its controller")
         if (operator := operator_of(top)) is OF_KUBERNETES:
             return _of_control_plane(operator.named)
-        return Program(
-            READER_OF[top.declared.name].controller if top.declared else "its controller", operator
-        )
+        return Program(top.reader.controller if top.reader else "its controller", operator)
     system = case.unit.reported.system if case.unit else None
     if stage is Stage.QUEUE and not (system and system.schedules):
         return KUEUE

@@ -9,7 +9,6 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.wording import number_of, of_its, so_many
 from ganger.domain.workloads.jobs.reader import JobPart, is_active
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.case import Case
@@ -60,10 +59,10 @@ class PodsNotMadeCheck(Check):
             if facts.suspended and is_suspended_by_queue(case, part):
                 yield _not_resumed(case, part)
                 return
-        assert top.declared is not None
+        assert top.reader is not None
         missing, controller = (
             sum(role.number for role in job.missing),
-            READER_OF[top.declared.name].controller,
+            top.reader.controller,
         )
         delay = next(_delays(case), None)
         warnings = [(each, part.ref) for part in job.parts for each in warnings_of(case, part)]
@@ -97,7 +96,7 @@ class PodsNotMadeCheck(Check):
             return
         if _terminating(case) >= missing:
             summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'is', 'are')} terminating",)
-        why: list[Phrase] = [(delay,)] if delay else _signs(case, READER_OF[top.declared.name].makes_first)
+        why: list[Phrase] = [(delay,)] if delay else _signs(case, top.reader.makes_first)
         if delay is not None and (probe := failed_probe(case)):
             why.append(probe[0])
             said = probe[1]
@@ -206,11 +205,11 @@ class NoPodsCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         top = case.job.parts[0]
-        if top.declared is None or top.manifest is None or top.facts is None or top.facts.has_ended:
+        if top.reader is None or top.manifest is None or top.facts is None or top.facts.has_ended:
             return
         has_made = bool(case.job.pods) or len(case.job.parts) > 1
         if has_no_status(top) and not has_made and not top.facts.suspended:
-            controller, place = READER_OF[top.declared.name].controller, top.ref.namespace
+            controller, place = top.reader.controller, top.ref.namespace
             found = Finding(
                 code="controller.noStatus",
                 status=Effect.BLOCKS,

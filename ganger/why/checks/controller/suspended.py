@@ -10,7 +10,6 @@ from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.wording import number_of
 from ganger.domain.workloads.jobs.manifests import dotted
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_admitted
 from ganger.why.checks.check import Check
@@ -34,8 +33,8 @@ class SuspendedCheck(Check):
         suspended = [(part, facts.suspended) for part, facts in going if facts.suspended]
         others: list[tuple[JobPart, FieldPath]] = []
         if suspended and (top := suspended[0][0]) is case.job.parts[0]:
-            assert top.declared is not None
-            if READER_OF[top.declared.name].can_be_queued or not (going[1:] or case.job.bound):
+            assert top.reader is not None
+            if top.reader.can_be_queued or not (going[1:] or case.job.bound):
                 others, suspended = suspended[1:], suspended[:1]  # its controller suspends and resumes those
             else:
                 del suspended[0]  # it only makes no more children
@@ -50,8 +49,8 @@ class SuspendedCheck(Check):
         resumes = [setting("resume", (), each, at, old=True, new=False) for each, at in suspended]
         follow = [setting("resume", (), each, at, old=True, new=False) for each, at in others]
         remedy = setting("resume", ("resume ", *names), part, path, old=True, new=False)
-        assert part.declared is not None
-        can_be_queued = READER_OF[part.declared.name].can_be_queued
+        assert part.reader is not None
+        can_be_queued = part.reader.can_be_queued
         can_test = case.job.wanted is not None or not is_general(part)  # else its Pods are not known
         no_queue: list[Phrase] = [("no queue is known that would resume it",)] if can_be_queued else []
         if is_queued:

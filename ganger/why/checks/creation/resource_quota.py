@@ -29,7 +29,7 @@ from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_of
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
 from ganger.domain.workloads.jobs.ownership import ownership_in
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
     RESOURCE_QUOTA,
@@ -147,7 +147,7 @@ def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[_QuotaGap
     if top.declared and case.original and case.original.get(top.declared, top.ref.name) is None:
         wanted[top.declared.name] += 1  # it is being submitted, so the quota has not counted it
     for kind, number in wanted.items():
-        declared = READER_OF[kind].declared
+        declared = readers_in(case.state)[kind].declared
         name = f"count/{declared.kind.plural}.{declared.kind.group}"
         lacking = number - sum(part.declared is declared for part in case.job.parts[1:])
         for quota, manifest in quotas.items() if lacking > 0 and case.has_read(declared) else ():

@@ -14,7 +14,6 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import of_its
 from ganger.domain.workloads.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
 from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import in_templates
 from ganger.why.checks.check import Check
@@ -124,10 +123,10 @@ def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
 def _waking(case: Case) -> tuple[str, ...]:
     """The command that ends the backoff of its controller, if there is one."""
     top = case.job.parts[0]
-    if top.declared is None or not READER_OF[top.declared.name].retries_on_change:
+    if top.reader is None or not top.reader.retries_on_change:
         return ()
     note = f"retried-at={rfc3339(case.now)}"
-    return (kubectl_on("annotate", top.ref, note, "--overwrite", group=top.declared.kind.group),)
+    return (kubectl_on("annotate", top.ref, note, "--overwrite", group=top.reader.declared.kind.group),)
 
 
 def knows_templates(case: Case) -> bool:

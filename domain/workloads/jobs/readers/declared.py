@@ -1,0 +1,188 @@
+"""Reads the kinds that a JobKind declares: those of users, and the built-in ones in `kubeflow.json`."""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from ganger.domain.findings.finding import Quoted
+from ganger.domain.workloads.jobs.job_kind import (
+    EACH_ITEM,
+    EACH_VALUE,
+    ROOT,
+    EndDeclaration,
+    JobKind,
+    RoleDeclaration,
+    kept_fields_of,
+    steps_of,
+)
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.reader import (
+    UNKNOWN_CONTROLLER,
+    JobFacts,
+    JobReader,
+    OperatorStatus,
+    Order,
+    PodRole,
+    Progress,
+)
+from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields, merged_fields
+
+
+class _FoundRole(NamedTuple):
+    declaration: RoleDeclaration
+    pods: PodRole
+    least: int | None
+
+
+class DeclaredReader(JobReader):
+    """Unless its declaration says how a job ends, the status is read as that of an unknown kind is."""
+
+    def __init__(self, declaration: JobKind) -> None:
+        self.declaration, spec, kind = declaration, declaration.spec, declaration.job_kind
+        self.controller, self.name_label = spec.operator or UNKNOWN_CONTROLLER, spec.name_label or ""
+        self.managers, self.retries_on_change = spec.managers, spec.retries_on_change
+        self.keeps_its_size, self.ends = not spec.resizable, spec.declares_ends or None
+        if spec.harmless_events:
+            self.routine_warning = re.compile(
+                rf"(?:\w+ )?(?:{'|'.join(map(re.escape, spec.harmless_events))})"
+            )
+        general = general_kind(kind.name, kind.group)
+        self._general = None if spec.declares_ends else GeneralReader(general, self.controller)
+        self.has_general_status = self._general is not None
+        status = general.kept["status"] if self._general else fields(conditions=CONDITIONS)
+        kept = merged_fields({"status": status}, kept_fields_of(spec))
+        self.declared = ReadKind(kind, kept, narrow_status=general.narrow_status if self._general else None)
+
+    def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
+        spec, job, status = self.declaration.spec, Section(manifest), sections_of(manifest)[2]
+        found, not_found = self._roles_in(job)
+        suspended = _Field.at(job, spec.suspend).if_true()
+        manager = _Field.at(job, spec.managed_by).text()
+        manager = "" if manager in self.managers else manager
+        runs = manager and status.condition(self.controller, "Running")
+        seconds = None if suspended else _Field.at(job, spec.active_deadline_seconds).number()
+        later = tuple(each.pods.name for each in found if each.declaration.created_later)
+        rule = f"the Pods of {' and '.join(later)} are created when the others are ready"
+        facts = JobFacts(
+            (*(each.pods for each in found), *([PodRole("main", 0, None)] if not_found else [])),
+            _minimum(_Field.at(job, spec.minimum).number(), found),
+            suspended,
+            deadline=status.after_start(seconds),
+            manager=manager,
+            order=Order(rule, later) if later else None,
+            operator_status=OperatorStatus(Progress.RUNS, "its condition Running is True") if runs else None,
+            unchecked=tuple(f"the path {path} of its JobKind finds no role in it" for path in not_found),
+        )
+        if self._general is None:
+            return facts._replace(
+                succeeded=self._end(job, spec.succeeded), failed=self._end(job, spec.failed)
+            )
+        general = self._general.facts({"status": status.fields})
+        said = facts.operator_status or general.operator_status
+        return facts._replace(succeeded=general.succeeded, failed=general.failed, operator_status=said)
+
+    def _roles_in(self, job: Section) -> tuple[list[_FoundRole], list[str]]:
+        """Return the roles, and the paths that find none. A role belongs to the first path that finds it."""
+        found: dict[tuple[object, ...], _FoundRole] = {}
+        not_found = []
+        for role in self.declaration.spec.roles:
+            steps = steps_of(role.path.removeprefix(ROOT))
+            sections = [each for each in _sections_at(job, steps) if self._is_role(job, each, role)]
+            if not sections and role.if_missing == "Invalid":
+                raise ValueError(
+                    f"{role.path.lstrip('$.').partition('.*')[0].partition('[')[0]}: Required value"
+                )
+            if not sections and role.if_missing == "CannotTell":
+                not_found.append(role.path)
+            for section in sections:
+                found.setdefault((*section.path, role.template), self._role(job, section, role))
+        if not found and not not_found:
+            not_found = [role.path for role in self.declaration.spec.roles]
+        return _named_apart(list(found.values())), not_found
+
+    def _is_role(self, job: Section, section: Section, role: RoleDeclaration) -> bool:
+        """Return False for a role without a template whose absence is no error of the job."""
+        template = _Field.at(section, role.template, job)
+        is_alone = EACH_VALUE not in role.path and role.if_missing == "Skip"
+        return not is_alone or template.section.fields.get(template.name) is not None
+
+    def _role(self, job: Section, section: Section, role: RoleDeclaration) -> _FoundRole:
+        *_, before, last = ("", *section.path)
+        place = f"{before}{last}" if isinstance(last, int) else "main" if last == "spec" else last
+        name = _Field.at(section, role.name, job).text() or str(place).lower()
+        marks = {role.label: name} if role.label else {}
+        labels = {self.name_label: job.at("metadata").text("name")} if self.name_label else {}
+        number = _Field.at(section, role.replicas, job).number()
+        number = role.default_replicas if number is None else number
+        template = _Field.at(section, role.template, job)
+        if role.if_missing != "Invalid" and template.section.fields.get(template.name) is None:
+            pods = PodRole(name, number, None, (), tuple(marks.items()))
+        else:
+            pods = template.section.role(name, number, marks, labels, template.name)
+        return _FoundRole(role, pods, _Field.at(section, role.min_replicas, job).number())
+
+    def _end(self, job: Section, end: EndDeclaration | None) -> Quoted | None:
+        if end is None:
+            return None
+        status, phase = job.at("status"), _Field.at(job, self.declaration.spec.phase).text()
+        by_phase = (
+            status.quoted(self.controller, phase, status.text("message")) if phase in end.phases else None
+        )
+        return status.condition(self.controller, *end.conditions) or by_phase
+
+
+class _Field(NamedTuple):
+    """The field `name` of `section`. An empty path leads to one that is never set."""
+
+    section: Section
+    name: str
+
+    @classmethod
+    def at(cls, start: Section, path: str, job: Section | None = None) -> "_Field":
+        if not path:
+            return cls(Section({}), "")
+        *above, name = steps_of(path.removeprefix(ROOT))
+        return cls((job if job and path.startswith(ROOT) else start).at(*above), name)
+
+    def text(self) -> str:
+        return self.section.text(self.name)
+
+    def number(self) -> int | None:
+        return self.section.number(self.name, None)
+
+    def if_true(self) -> tuple[str | int, ...]:
+        return self.section.if_true(self.name)
+
+
+def _sections_at(start: Section, steps: Sequence[str]) -> Iterator[Section]:
+    """Yield the objects that a path finds: the values of a map by their keys, and a list in its order."""
+    if not steps:
+        yield start
+        return
+    for name in sorted(start.fields) if steps[0] == EACH_VALUE else steps[:1]:
+        if start.fields.get(name) is None:
+            continue
+        if steps[1:2] == (EACH_ITEM,):
+            yield from (found for item in start.each(name) for found in _sections_at(item, steps[2:]))
+        else:
+            yield from _sections_at(start.at(name), steps[1:])
+
+
+def _named_apart(roles: Sequence[_FoundRole]) -> list[_FoundRole]:
+    names = Counter(each.pods.name for each in roles)
+    return [
+        each._replace(pods=each.pods._replace(name=f"{each.pods.name}-{index}"))
+        if names[each.pods.name] > 1
+        else each
+        for index, each in enumerate(roles)
+    ]
+
+
+def _minimum(stated: int | None, roles: Sequence[_FoundRole]) -> int | None:
+    """Return the larger of the job's own minimum and the sum of those of its roles; None for all Pods."""
+    if all(each.least is None for each in roles):
+        return stated
+    least = (each.pods.number if each.least is None else min(each.least, each.pods.number) for each in roles)
+    return max(stated or 0, sum(least), 1)
