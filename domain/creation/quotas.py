@@ -16,6 +16,8 @@ from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 POD_OBJECTS: Final = "count/pods"
 """Unlike `pods`, it also counts those that have ended."""
 
+OF_STORAGE_CLASS: Final = ".storageclass.storage.k8s.io/"
+
 _COMPUTE: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
 
@@ -27,8 +29,8 @@ class Demand(NamedTuple):
 
 
 def resource_of(name: str) -> str:
-    """`cpu` for `limits.cpu`."""
-    return name.removeprefix("requests.").removeprefix("limits.")
+    """`cpu` for `limits.cpu`, and `storage` for `requests.storage` of a StorageClass."""
+    return name.rpartition(OF_STORAGE_CLASS)[2].removeprefix("requests.").removeprefix("limits.")
 
 
 def side_of(name: str) -> Side:

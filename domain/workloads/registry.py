@@ -6,6 +6,7 @@ from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, GANG_QUEUE_KINDS
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.policies import POLICY_KINDS
 
 READ_KINDS: Final[tuple[ReadKind, ...]] = (
@@ -14,4 +15,5 @@ READ_KINDS: Final[tuple[ReadKind, ...]] = (
     *GANG_QUEUE_KINDS,
     BIND_REQUEST,
     *KUEUE_KINDS,
+    NODE_POOL,
 )

@@ -27,7 +27,7 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read
-from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.controllers.unlisted_capacity import listed_resources, resources_in_use
 
 _BEFORE_REASONS = "nodes are available: "
 
@@ -113,7 +113,7 @@ def left_to_extender(state: State, pods: Sequence[Pod], messages: Sequence[str])
     Pods with the resource, or it gives a reason of its own while nodes list other resources of the vendor.
     """
     asked = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests if "/" in name}
-    listed = _listed(state) if asked else frozenset()
+    listed = listed_resources(state) if asked else frozenset()
     vendors, reasons = {name.partition("/")[0] for name in listed}, unjudged_reasons(messages)
     has_own_reason = CauseKind.PLUGIN in map(kind_of_reason, reasons)
     return tuple(
@@ -122,20 +122,8 @@ def left_to_extender(state: State, pods: Sequence[Pod], messages: Sequence[str])
         if state.devices.class_for(name) is None and not any(shortage(name) in each for each in messages)
         if (has_own_reason and name.partition("/")[0] in vendors)
         or any(map(_OF_EXTENDER.search, reasons))
-        or (pods[0].spec.scheduler, name) in _in_use(state)
+        or (pods[0].spec.scheduler, name) in resources_in_use(state)
     )
-
-
-@once_per_state
-def _listed(state: State) -> frozenset[str]:
-    return frozenset(name for node in state.nodes.names() for name in state.nodes.facts(node).allocatable)
-
-
-@once_per_state
-def _in_use(state: State) -> frozenset[tuple[str, str]]:
-    """The resources of the Pods on nodes, each with their scheduler."""
-    specs = {pod.spec for pod in state.pods.values() if pod.node in state.node_records and not pod.terminal}
-    return frozenset((spec.scheduler, name) for spec in specs for name, _ in spec.shape.requests)
 
 
 def are_fixed_phrases(reasons: Iterable[str]) -> bool:

@@ -11,14 +11,15 @@ from typing import Final
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import USER
-from ganger.domain.log.events import PodDeleted
+from ganger.domain.log.events import PersistentVolumeClaimAdded, PodDeleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.claim_limits import refused_claims
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.viewing import JobView
@@ -34,6 +35,7 @@ from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
 from ganger.why.trial.as_observed import as_observed
 from ganger.why.trial.editing import read_edit
+from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 
@@ -42,7 +44,10 @@ MOST_PODS: Final = 100
 
 
 def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) -> list[Submission]:
-    """Returns the Pods without a controller, which are jobs of their own."""
+    """Returns the Pods without a controller, which are jobs of their own. Raises BadRequest for a refusal."""
+    claims = {one.key: one.object for one in outcomes if one.kind is PERSISTENT_VOLUME_CLAIM and one.object}
+    for key, refusals in refused_claims(without.state, changed.state, list(claims)):
+        refuse({**claims[key], "kind": PERSISTENT_VOLUME_CLAIM.name}, refusals)
     if changed.state.observed is None:
         return []
     new = [each for each in outcomes if each.change == "created" and each.object is not None]
@@ -99,7 +104,9 @@ def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Man
     made = with_pods(case, pod, [pod], 1)
     findings = made.findings
     if made.blocked is None:
-        fork.cluster.append(made.events, actor=USER)
+        planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).with_pod(pod["metadata"], {}, None)
+        claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
+        fork.cluster.append([*claims, *made.events], actor=USER)  # the next Pod finds their quota used
         findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
     doubt = made.doubt or next(unchecked_queues(made.blocked or case_in(fork, ref), pod, is_queued=False), "")
     return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=made.blocked)

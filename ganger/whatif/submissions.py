@@ -24,7 +24,12 @@ from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_turns import case_beside, case_in
 from ganger.whatif.made_objects import objects_of_job, stops_or_doubts
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unchecked import assumptions_about, doubts_about, may_use_several_flavors
+from ganger.whatif.unchecked import (
+    assumptions_about,
+    doubts_about,
+    may_use_several_flavors,
+    with_unlisted_capacity,
+)
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.remedies.judging import doubts_placement
@@ -101,11 +106,14 @@ class Submission(NamedTuple):
         """What has become of it at the end of `fork`."""
         case = None if self.is_stopped else self.case(fork)
         is_placed, findings = (False, self.findings) if case is None else self._at_the_end(case)
+        findings, more = (
+            with_unlisted_capacity(at, findings) if (at := case or self.blocked) else (findings, "")
+        )
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
         doubts = (audience.text(joined(each.clauses, "; ")) for each in findings if doubts_placement(each))
         is_blocked = any(each.needs_change for each in findings)
-        doubt = "" if is_blocked else self.not_judged or next(doubts, "")
+        doubt = more if is_blocked else self.not_judged or next(doubts, "")
         return SubmittedJob(
             kind=self.ref.kind,
             namespace=self.ref.namespace,

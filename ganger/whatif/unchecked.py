@@ -1,13 +1,19 @@
 """What `whatif` assumed of a submitted job, and what it did not check."""
 
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from typing import Any, Final
+
+from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Finding
+from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.wording import named
 from ganger.domain.workloads.controllers.gangs import queues_of
 from ganger.domain.workloads.controllers.kueue import assumed_labels, is_admitted_in_parts, queue_of
 from ganger.domain.workloads.controllers.named_queues import named_queues
+from ganger.domain.workloads.controllers.unlisted_capacity import new_nodes_for, of_extenders
 from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.creation.manifest_faults import left_to_operator
 from ganger.domain.workloads.jobs.manifests import Section
@@ -16,6 +22,16 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.common.free_room import FreeRoom
+from ganger.why.checks.common.pod_faults import pods_needed
+from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
+
+_MISSPELT: Final = "scheduling.resourceMisspelt"
+_LACKS: Final = frozenset(
+    f"scheduling.{cause}"
+    for cause in "affinity cordons ports resourceAbsent resourceMisspelt resources taints topology".split()
+)
+"""The causes that more capacity can end."""
 
 
 def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
@@ -41,11 +57,9 @@ def unchecked_queues(case: Case, written: Mapping[str, Any], *, is_queued: bool)
     """Yield a clause for each queue that a job names, and that neither Kueue nor its PodGroup has used."""
     if (of_kueue := queue_of(_stored(case) or written)) and not is_queued:
         yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {of_kueue}"
-    for named in named_queues(written):
-        if not (
-            of_kueue if named.key == QUEUE_LABEL else named.name in queues_of(case.state, case.job.groups)
-        ):
-            yield f"it names the queue {named.name} in {named.path}, and that queue was not checked"
+    for one in named_queues(written):
+        if not (of_kueue if one.key == QUEUE_LABEL else one.name in queues_of(case.state, case.job.groups)):
+            yield f"it names the queue {one.name} in {one.path}, and that queue was not checked"
 
 
 def may_use_several_flavors(
@@ -57,6 +71,41 @@ def may_use_several_flavors(
         return False
     has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
     return has_several and any(each.code == Code.QUEUE_QUOTA_EXCEEDED for each in findings)
+
+
+def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
+    """Return `findings`, and a clause if they only show a lack that an extender or an autoscaler may end."""
+    state, causes = case.state, [each for each in findings if each.needs_change]
+    are_lacks = (one.code in _LACKS or (one.code == Code.SCHEDULING_ROOM and one.resource) for one in causes)
+    if state.observed is None or not causes or not all(are_lacks):
+        return findings, ""
+    pods = [pod for each in unplaced_pods(case) for pod in each.pods]
+    hidden = of_extenders(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
+    spare = len(pods) + len(case.job.bound) - (pods_needed(case.job) or len(pods) + len(case.job.bound))
+    room, shapes = FreeRoom(state), Counter(_without(pod.spec.shape, hidden) for pod in pods)
+    lacking = +Counter({one: n - max(spare, 0) - room.places_for({one: n}) for one, n in shapes.items()})
+    if hidden and not lacking:
+        return findings, f"a scheduler extender seems to manage {named(hidden)}, which no node lists"
+    codes = {each.code for each in causes}
+    if not pods or (_MISSPELT in codes and not hidden) or (not lacking and any(map(_seeks_pods, shapes))):
+        return findings, ""
+    cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can keep any Pod out
+    answers = (new_nodes_for(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases)
+    may_come, limit = max(answers)
+    if may_come:
+        return findings, f"the present nodes are not enough, but {may_come}"
+    summary, clause = ("Karpenter cannot add enough nodes",), (limit,)
+    at_limit = Finding(code="scheduling.noScaleUp", status=Effect.BLOCKS, summary=summary, clauses=(clause,))
+    return [*findings, at_limit] if limit else findings, ""
+
+
+def _without(shape: PodShape, resources: Container[str]) -> PodShape:
+    return replace(shape, requests=tuple(each for each in shape.requests if each[0] not in resources))
+
+
+def _seeks_pods(shape: PodShape) -> bool:
+    """Return whether it must be near other Pods, which a new node does not have."""
+    return bool(shape.peer and shape.peer.terms and shape.peer.terms.affinity)
 
 
 def _stored(case: Case) -> Mapping[str, Any]:

@@ -3,89 +3,25 @@
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.log.events import KindListed
-from ganger.testing.manifests import GPU, group, node, pod, within
-from ganger.whatif.applying import apply_any
-from ganger.whatif.whatif import whatif
+from ganger.testing.manifests import GPU, group, within
 from support.objects.job_objects import owned
+from support.objects.submitted_jobs import (
+    KUEUE,
+    QUEUE,
+    VOLCANO,
+    cluster_of,
+    deployment,
+    job,
+    kai_queue,
+    kueue,
+    ray_cluster,
+    single,
+    spec_of,
+    thing,
+    verdict,
+    volcano_queues,
+)
 from support.questions.asking import answer
-from support.running.observed import added, observed
-
-KUEUE, VOLCANO = "kueue.x-k8s.io/v1beta2", "scheduling.volcano.sh/v1beta1"
-QUEUE = "kueue.x-k8s.io/queue-name"
-
-
-def thing(api, kind, name, spec=None, namespace="default", **metadata):
-    metadata = {"name": name, **({"namespace": namespace} if namespace else {}), **metadata}
-    return {"apiVersion": api, "kind": kind, "metadata": metadata, "spec": spec or {}}
-
-
-def spec_of(gpus, **fields):
-    container = {"name": "main", "image": "app", "resources": {"limits": {GPU: str(gpus)} if gpus else {}}}
-    return {"restartPolicy": "Never", "containers": [container], **fields}
-
-
-def job(pods, gpus, *, of_job=(), of_pods=(), own=(), **fields):
-    template = {"metadata": dict(of_pods), "spec": spec_of(gpus, **fields)}
-    spec = {"parallelism": pods, "completions": pods, "template": template, **dict(own)}
-    return thing("batch/v1", "Job", "train", spec, **dict(of_job))
-
-
-def single(name, gpus, *, scheduler=None, **metadata):
-    return thing("v1", "Pod", name, spec_of(gpus, schedulerName=scheduler), **metadata)
-
-
-def ray_cluster(of_head=(), of_worker=(), *, scheduler=None, **metadata):
-    spec = spec_of(1, **({"schedulerName": scheduler} if scheduler else {}))
-    head, worker = ({"template": {"metadata": dict(each), "spec": spec}} for each in (of_head, of_worker))
-    groups = {"headGroupSpec": head, "workerGroupSpecs": [{"groupName": "w", "replicas": 1, **worker}]}
-    return thing("ray.io/v1", "RayCluster", "ray", groups, **metadata)
-
-
-def cluster_of(*objects, gpus=8):
-    """Two racks with one node each. A Pod of each scheduler shows that it runs."""
-    nodes = [node(f"n{each}", cpu="64", gpu=gpus, labels={"rack": f"r{each}"}) for each in range(2)]
-    names = ("default-scheduler", "volcano", "kai-scheduler", "plugins")
-    probes = [pod(name, node="n0", namespace="default", schedulerName=name) for name in names]
-    running = [each | {"status": {"phase": "Running"}} for each in probes]
-    return [*nodes, thing("v1", "Namespace", "default", namespace=""), *running, *objects]
-
-
-def kueue(gpus, local_queue="main"):
-    flavor = {"name": "any", "resources": [{"name": GPU, "nominalQuota": gpus}]}
-    spec = {"namespaceSelector": {}, "resourceGroups": [{"coveredResources": [GPU], "flavors": [flavor]}]}
-    return [
-        thing(KUEUE, "ResourceFlavor", "any", namespace=""),
-        thing(KUEUE, "ClusterQueue", "birch", spec, namespace=""),
-        thing(KUEUE, "LocalQueue", local_queue, {"clusterQueue": "birch"}),
-    ]
-
-
-def volcano_queues(gpus):
-    specs = {"default": {}, "small": {"capability": {GPU: gpus}}}
-    return [thing(VOLCANO, "Queue", name, spec, namespace="") for name, spec in specs.items()]
-
-
-def kai_queue(name, *, limit=-1, quota=-1):
-    free = {"quota": -1, "limit": -1, "overQuotaWeight": 1}
-    resources = {"cpu": free, "memory": free, "gpu": free | {"quota": quota, "limit": limit}}
-    return thing("scheduling.run.ai/v2", "Queue", name, {"resources": resources}, namespace="")
-
-
-@pytest.fixture
-def submit(tmp_path):
-    def submitted(objects, *manifests):
-        with observed(tmp_path, added(*objects), listed=True) as cluster:
-            cluster.append_observed([KindListed(kind="Node")])  # as in a dump of ganger
-            return whatif(cluster, lambda fork: apply_any(fork, manifests)).submitted
-
-    return submitted
-
-
-def verdict(submitted):
-    (one,) = submitted
-    return one.starts, next((each.code for each in one.findings if one.starts is False), None)
-
 
 IN_RACK = {
     "schedulingPolicy": {"gang": {"minCount": 2}},
@@ -286,12 +222,6 @@ def test_an_unchanged_pod_keeps_the_tolerations_that_the_api_server_gave_it(subm
     toleration = {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute"}
     stored["spec"]["tolerations"] = [toleration | {"tolerationSeconds": 300}]
     assert submit(cluster_of(stored), single("a", 1)) == ()
-
-
-def deployment(replicas, gpus, **metadata):
-    template = {"metadata": {"labels": {"app": "a"}}, "spec": spec_of(gpus, restartPolicy="Always")}
-    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": "a"}}, "template": template}
-    return thing("apps/v1", "Deployment", "a", spec, **metadata)
 
 
 def naming_queue(place, labels):

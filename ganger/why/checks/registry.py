@@ -52,6 +52,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "resource_quota.QuotaNeedsResources",
         "quota_deadlock.QuotaDeadlock",
         "resource_quota.QuotaExceeded",
+        "volume_claims.ClaimsRefused",
         "webhooks.UnknownRefusal",
     ),
     Stage.SCHEDULING: (

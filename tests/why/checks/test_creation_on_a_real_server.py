@@ -21,6 +21,8 @@ from ganger.why.trial.editing import declared_for
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.objects import submitted_manifests as submitted
+from support.objects.submitted_jobs import POLICIES, claim_of
+from support.objects.submitted_jobs import quota as claim_quota
 from support.questions.creating import case_of, creation_findings, job, spec_of
 from support.suite.rounds import rounds
 
@@ -148,7 +150,7 @@ def _prepare(server, name, limit_ranges=(), quotas=(), labels=None):
         hard = quota["spec"]["hard"]
         server.client.patch(
             f"/api/v1/namespaces/{name}/resourcequotas/{quota['metadata']['name']}/status",
-            json={"status": {"hard": hard, "used": dict.fromkeys(hard, "0")}},
+            json={"status": {"hard": hard, "used": dict.fromkeys(hard, "0"), **quota.get("status", {})}},
             headers={"Content-Type": "application/merge-patch+json"},
         ).raise_for_status()
 
@@ -332,6 +334,22 @@ def test_only_a_schedule_that_has_a_time_zone_may_keep_it(server):
     assert "cannot use TZ" in server.client.post(f"{_path_of(manifest)}?dryRun=All", json=manifest).text
     assert [each.field for each in new_zone_faults(manifest, {})] == ["spec.schedule"]
     assert not any(new_zone_faults(manifest, manifest))
+
+
+def test_the_server_refuses_the_claims_that_whatif_refuses(server):
+    def create_claim(number, **params):
+        claim = {"metadata": {"generateName": "a-"}, "spec": claim_of("5Gi") | {"storageClassName": "fast"}}
+        path = f"/api/v1/namespaces/claims-{number}/persistentvolumeclaims"
+        return server.client.post(path, json=claim, params=params)
+
+    policies = [*(policy for policy, _ in POLICIES), claim_quota("persistentvolumeclaims", "0")]
+    for number, policy in enumerate(policies):
+        own = [policy | {"metadata": {"name": "a"}}]
+        _prepare(server, f"claims-{number}", *(((), own) if "status" in policy else (own, ())))
+    wait_until(lambda: "exceeded" in create_claim(len(POLICIES), dryRun="All").text, "quotas count")
+    for number, (policy, code) in enumerate(POLICIES):
+        answers = [create_claim(number) for _ in range(2)]
+        assert all(each.is_success for each in answers) == (code is None), (policy, answers[-1].text)
 
 
 def test_whatif_refuses_the_edits_that_the_server_refuses(server):

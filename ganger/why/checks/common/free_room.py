@@ -64,7 +64,10 @@ class FreeRoom:
 
     def places(self, pods: Iterable[Pod], only: str | None = None) -> int:
         """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
-        return sum(min(int(fits.sum()), count) for fits, count in self._fits(_by_shape(pods), only))
+        return self.places_for(_by_shape(pods), only)
+
+    def places_for(self, counts: Mapping[PodShape, int], only: str | None = None) -> int:
+        return sum(min(int(fits.sum()), count) for fits, count in self._fits(counts, only))
 
     def places_in_one_domain(self, pods: Iterable[Pod], label: str) -> int:
         """As `places`, on the nodes with the best value of `label`."""
@@ -75,7 +78,7 @@ class FreeRoom:
         counts = dict(demand.counts)
         if demand.topology_key is not None:
             return self._places_in_one_domain(counts, demand.topology_key) >= demand.needed
-        return sum(min(int(fits.sum()), count) for fits, count in self._fits(counts, None)) >= demand.needed
+        return self.places_for(counts) >= demand.needed
 
     def _places_in_one_domain(self, counts: Mapping[PodShape, int], label: str) -> int:
         total: Counter[str] = Counter()

@@ -32,7 +32,7 @@ class OutsideLimitRange(TemplateCheck):
             ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
             for broken in broken_bounds(pods.spec, limit_range):
                 yield Objection(
-                    _clauses(ref, broken), (resubmit(case, "within these bounds"), _lift(ref, broken))
+                    _clauses(ref, broken), (resubmit(case, "within these bounds"), moved_bound(ref, broken))
                 )
 
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
@@ -68,7 +68,7 @@ def _value(broken: BrokenBound) -> str | None:
     return f"{broken.amount // 1000}.{broken.amount % 1000:03}".rstrip("0").rstrip(".")
 
 
-def _lift(ref: Ref, broken: BrokenBound) -> Remedy:
+def moved_bound(ref: Ref, broken: BrokenBound) -> Remedy:
     """Move the bound as far as needed. No value helps a Pod that states nothing."""
     value = _value(broken)
 

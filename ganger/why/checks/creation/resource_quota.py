@@ -54,7 +54,7 @@ from ganger.why.counterfactuals.trials import fewest_enough
 _OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
 
 
-class _QuotaGap(NamedTuple):
+class QuotaGap(NamedTuple):
     """`quota` allows `hard` of `name`. Of that `used` is in use, and the missing Pods take `needed`."""
 
     quota: Ref
@@ -138,7 +138,7 @@ class QuotaExceeded(CreationCheck):
             yield _reported(case, refusal)
 
 
-def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[_QuotaGap]:
+def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[QuotaGap]:
     """The quotas of objects, such as `count/jobs.batch`, that have no room for the parts of the job."""
     top = case.job.parts[0] if case.job.parts else None
     if top is None or top.facts is None:
@@ -154,7 +154,7 @@ def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[_QuotaGap
             hard = hard_of(manifest).get(name)
             used = quota_amounts((manifest.get("status") or {}).get("used")).get(name, 0)
             if hard is not None and used + lacking > hard:
-                yield _QuotaGap(_ref(case, quota), name, hard, used, lacking)
+                yield QuotaGap(_ref(case, quota), name, hard, used, lacking)
 
 
 def _has_room(quota: Json, needed: Counter[str]) -> bool:
@@ -182,7 +182,7 @@ def _finding(
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     refusal: CreationRefusal | None,
-    of_parts: Sequence[_QuotaGap] = (),
+    of_parts: Sequence[QuotaGap] = (),
 ) -> Finding:
     gaps = _gaps(case, demands, quotas, uses, of_parts)
     users = _users(case, uses)
@@ -213,7 +213,7 @@ def _finding(
         case,
         Code.CREATION_QUOTA_EXCEEDED,
         count,
-        [Objection(tuple(clauses), (_raise(gaps),))],
+        [Objection(tuple(clauses), (raised_quotas(gaps),))],
         refusal,
         agrees=agrees,
     )
@@ -245,14 +245,14 @@ def _gaps(
     demands: Sequence[Demand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
-    of_parts: Sequence[_QuotaGap],
-) -> list[_QuotaGap]:
+    of_parts: Sequence[QuotaGap],
+) -> list[QuotaGap]:
     """Where `demands` exceed a quota, the scarcest resource first."""
     gaps = list(of_parts)
     for quota, manifest in quotas.items():
         used, needed = uses[quota].total(), needed_of(demands, quota)
         gaps += [
-            _QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
+            QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
             for name, hard in hard_of(manifest).items()
             if needed[name] and used[name] + needed[name] > hard
         ]
@@ -263,7 +263,7 @@ def _reported(case: Case, refusal: CreationRefusal) -> Finding:
     hard, used, asked = (quota_amounts(refusal.quantities(word)) for word in ("limited", "used", "requested"))
     quota = _ref(case, refusal.name)
     clauses = tuple(
-        _QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).clause for name in hard
+        QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).clause for name in hard
     )
     remedy = Remedy(
         kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
@@ -288,14 +288,14 @@ def _users(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     return users | {pod.key: case.ref for pod in case.job.pods}
 
 
-def _shares(gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
+def _shares(gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
     shares: Counter[Ref] = Counter()
     for pod, usage in use.pods:
         shares[users[pod.key]] += usage.get(gap.name, 0)
     return +shares
 
 
-def _used_by(case: Case, gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
+def _used_by(case: Case, gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
     shares = _shares(gap, use, users)
     order = sorted(shares, key=lambda job: (job != case.ref, -shares[job], job))
     parts: list[Phrase] = [
@@ -306,7 +306,7 @@ def _used_by(case: Case, gap: _QuotaGap, use: QuotaUse, users: Mapping[str, Ref]
     return few_of(parts)
 
 
-def _raise(gaps: Sequence[_QuotaGap]) -> Remedy:
+def raised_quotas(gaps: Sequence[QuotaGap]) -> Remedy:
     """All quotas must let a Pod pass, so all are raised, each to the least round figure that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:

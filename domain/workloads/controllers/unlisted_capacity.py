@@ -1,0 +1,183 @@
+"""Capacity that no node lists: nodes that an autoscaler may add, and the resources of a scheduler extender.
+
+ganger runs neither. It looks for their signs, and for what rules their help out. Counts are upper bounds.
+Sources: Karpenter 1, filterByRemainingResources and its well-known labels; the resources of HAMi.
+"""
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.kube.node_facts import NodeFacts
+from ganger.domain.kube.node_selectors import Requirement, equality, selects, term_of
+from ganger.domain.kube.pod_shape import PodShape
+from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
+from ganger.domain.kube.taints import Taint, taint_of, tolerated
+from ganger.domain.kube.wording import named
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.per_state import once_per_state
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
+from ganger.domain.workloads.read_kinds.objects import is_kind_read, objects_of_kind
+from ganger.domain.workloads.reporters.karpenter import is_initializing
+
+_ANY_NUMBER: Final = 10**9
+_POOL_LABEL: Final = "karpenter.sh/nodepool"
+_INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
+_HOSTNAME: Final = "kubernetes.io/hostname"
+_OF_CLOUDS: Final = re.compile(r"karpenter\.|[^/]*(?:kubernetes\.io|\.aws|amazonaws\.com|azure\.com)/")
+"""The labels that a new node can get from its cloud, although its NodePool does not name them."""
+_CLUSTER_AUTOSCALER: Final = re.compile(r"cluster-autoscaler|ClusterAutoscaler")
+_KARPENTER: Final = re.compile(r"karpenter")
+_OF_HAMI: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage")
+
+
+class NewNodes(NamedTuple):
+    """A clause on the autoscaler that `may_come` to help, or on the `limit` that keeps it from that."""
+
+    may_come: str = ""
+    limit: str = ""
+
+
+class _Pool(NamedTuple):
+    """`left` is what its limits allow beyond its nodes. `sizes` are those of its instance types, if known."""
+
+    name: str
+    requirements: Sequence[Requirement]
+    taints: Sequence[Taint]
+    left: Mapping[str, int]
+    sizes: Sequence[Mapping[str, int]]
+
+
+def new_nodes_for(state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool) -> NewNodes:
+    """Return what autoscalers may do for Pods, of which so many of each shape must get a new node."""
+    if not all(_may_select(shape, None) for shape in lacking):
+        return NewNodes()
+    signs = () if is_about_taints else _signs(state)  # without its pools, new nodes are like the old ones
+    if any(map(_CLUSTER_AUTOSCALER.search, signs)):
+        return NewNodes("Cluster Autoscaler may add nodes")
+    if not is_kind_read(state, NODE_POOL):
+        is_there = any(map(_KARPENTER.search, signs))
+        return NewNodes("Karpenter may add nodes, and its NodePools were not read" if is_there else "")
+    try:
+        pools = list(_pools(state))
+    except (KeyError, TypeError, ValueError):
+        return NewNodes("Karpenter may add nodes, and one of its NodePools is not understood")
+    useful: set[str] = set()
+    for shape, number in lacking.items():
+        suitable = [each for each in pools if _suits(each, shape)]
+        if sum(_places(each, shape) for each in suitable) < number:
+            names = named([each.name for each in suitable])
+            return NewNodes(limit=names and f"spec.limits of NodePool {names} allows too few new nodes")
+        useful.update(each.name for each in suitable if _places(each, shape))
+    return NewNodes(f"Karpenter may add nodes to NodePool {named(sorted(useful))}")
+
+
+def of_extenders(state: State, asked: Iterable[str]) -> list[str]:
+    """Return those `asked` resources that no node lists, and that an extender seems to hand out.
+
+    Any scheduler counts, since a webhook can send a new Pod to it.
+    """
+    used = {name for _, name in resources_in_use(state)}
+    if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _signs(state)):
+        used.update(_OF_HAMI)
+    unlisted = used.intersection(asked) - listed_resources(state)
+    return sorted(name for name in unlisted if "/" in name and state.devices.class_for(name) is None)
+
+
+@once_per_state
+def listed_resources(state: State) -> frozenset[str]:
+    return frozenset(name for node in state.nodes.names() for name in state.nodes.facts(node).allocatable)
+
+
+@once_per_state
+def resources_in_use(state: State) -> frozenset[tuple[str, str]]:
+    """The resources of the Pods on nodes, each with their scheduler."""
+    specs = {pod.spec for pod in state.pods.values() if pod.node in state.node_records and not pod.terminal}
+    return frozenset((spec.scheduler, name) for spec in specs for name, _ in spec.shape.requests)
+
+
+@once_per_state
+def _signs(state: State) -> frozenset[str]:
+    """Return the words that can name a program: in labels and taints of nodes, in Pods, and in Events."""
+    nodes = map(state.nodes.facts, state.nodes.names())
+    running = (pod for pod in state.pods.values() if pod.node is not None and not pod.terminal)
+    return frozenset().union(
+        (key for node in nodes for key in (*node.labels, *(each.key for each in node.taints))),
+        (word for pod in running for word in (pod.name, pod.spec.scheduler)),
+        (each["by"] or "" for each in objects_of_kind(state, KUBE_EVENT)),
+    )
+
+
+def _pools(state: State) -> Iterator[_Pool]:
+    """Yield the NodePools that grow for Pods. One with `replicas` does not."""
+    nodes = [state.nodes.facts(name) for name in state.nodes.names()]
+    for manifest in objects_of_kind(state, NODE_POOL):
+        name, spec = manifest["metadata"]["name"], Section(manifest).at("spec")
+        if spec.number("replicas", None) is not None:
+            continue
+        template, own = spec.at("template"), [each for each in nodes if each.labels.get(_POOL_LABEL) == name]
+        labels = {**template.at("metadata", "labels").fields, _POOL_LABEL: name}
+        stated = term_of(
+            {"matchExpressions": [each.fields for each in template.at("spec").each("requirements")]}
+        )
+        requirements = (*stated.labels, *(equality(*each) for each in labels.items()))
+        left = {
+            resource: limit - sum(_size(each).get(resource, 0) for each in own)
+            for resource, limit in amounts_of(spec.at("limits").fields).items()
+        }
+        taints = [taint_of(each.fields) for each in template.at("spec").each("taints")]
+        yield _Pool(name, requirements, taints, left, _sizes(requirements, nodes))
+
+
+def _sizes(requirements: Iterable[Requirement], nodes: Iterable[NodeFacts]) -> list[Mapping[str, int]]:
+    """Return the sizes of the allowed instance types, if the cluster has a node of each."""
+    seen = {each.labels.get(_INSTANCE_TYPE): each for each in nodes if not is_initializing(each.labels)}
+    allowed = (each.values for each in requirements if (each.key, each.operator) == (_INSTANCE_TYPE, "In"))
+    types = next(allowed, ())
+    return [_size(seen[each]) for each in types] if seen.keys() >= set(types) else []
+
+
+def _size(node: NodeFacts) -> dict[str, int]:
+    return {"nodes": 1, **{name: int(amount) for name, amount in node.allocatable.items()}}
+
+
+def _suits(pool: _Pool, shape: PodShape) -> bool:
+    repelling = (each for each in pool.taints if each.effect != "PreferNoSchedule")
+    is_large_enough = not pool.sizes or any(_pods_on(size, shape) for size in pool.sizes)
+    is_tolerated = all(tolerated(each, shape.tolerations) for each in repelling)
+    return is_large_enough and is_tolerated and _may_select(shape, pool.requirements)
+
+
+def _may_select(shape: PodShape, of_pool: Collection[Requirement] | None) -> bool:
+    """Return whether a Pod may select a new node of a pool, or with None, of some pool that was not read."""
+
+    def may_meet(asked: Requirement) -> bool:
+        if asked.key == _HOSTNAME:
+            return asked.operator != "In"
+        same = (asked, *(each for each in of_pool or () if each.key == asked.key))
+        if of_pool is not None and len(same) == 1 and not _OF_CLOUDS.match(asked.key):
+            return selects(same, {})
+        values = ("", *(value for each in same for value in each.values))
+        is_range = any(each.operator[:2] in ("Gt", "Lt") for each in same)
+        return is_range or selects(same, {}) or any(selects(same, {asked.key: each}) for each in values)
+
+    terms = [()] if shape.required is None else [each.labels for each in shape.required if not each.fields]
+    selector = [equality(*each) for each in shape.node_selector]
+    return any(all(map(may_meet, (*selector, *term))) for term in terms)
+
+
+def _places(pool: _Pool, shape: PodShape) -> int:
+    """Return how many Pods the new nodes of `pool` can take. Of unknown nodes, the best fit a Pod exactly."""
+    if any(pool.left.get(name, 1) <= 0 for name in (CPU, MEMORY, "nodes")):
+        return 0
+    places = 0
+    for size in pool.sizes or [{name: int(amount) for name, amount in shape.requests}]:
+        nodes = (max(left, 0) // size[name] for name, left in pool.left.items() if size.get(name))
+        places += min(nodes, default=_ANY_NUMBER) * _pods_on(size, shape)
+    return places
+
+
+def _pods_on(size: Mapping[str, int], shape: PodShape) -> int:
+    return min((size.get(name, 0) // int(amount) for name, amount in shape.requests), default=_ANY_NUMBER)

@@ -1,0 +1,126 @@
+"""What the ResourceQuotas and LimitRanges of a namespace say to new PersistentVolumeClaims.
+
+Source: Kubernetes 1.34, the evaluator of claims in pkg/quota, and PersistentVolumeClaimValidateLimitFunc.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from ganger.domain.admission import faults
+from ganger.domain.admission.claims.checks import Faults
+from ganger.domain.creation.containers import Json, amount_of
+from ganger.domain.creation.defaults import items_of
+from ganger.domain.creation.limit_ranges import BrokenBound
+from ganger.domain.creation.quotas import OF_STORAGE_CLASS, hard_of, quota_amounts, resource_of
+from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
+from ganger.domain.kube.resources import quantity_of
+from ganger.domain.state.state import State
+from ganger.domain.volumes.facts import VolumeRequest, claim_facts
+from ganger.domain.workloads.creation.missing_pods import MissingPods
+from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+
+_STORAGE: Final = "storage"
+_CLAIMS: Final = "persistentvolumeclaims"
+_SIZE_FIELD: Final = "spec.resources.requests.storage"
+
+
+class NewClaims(NamedTuple):
+    """A `number` of claims that are made for the `volume` of Pods."""
+
+    volume: str
+    number: int
+    request: VolumeRequest
+
+
+def claims_for(state: State, job: JobView, pods: MissingPods, default_class: str) -> Iterator[NewClaims]:
+    """Yield the claims that missing Pods need. A StatefulSet takes those that earlier Pods have left."""
+    for volume in pods.spec.get("volumes") or ():
+        if (spec := ((volume.get("ephemeral") or {}).get("volumeClaimTemplate") or {}).get("spec")) is None:
+            continue
+        stem = f"{job.ref.namespace}/{volume.get('name')}-{job.ref.name}-"
+        left = max(sum(key.startswith(stem) for key in state.volumes.claims) - len(job.pods), 0)
+        given = {name: value for name, value in spec.items() if value is not None}
+        request = claim_facts("", {"spec": {"storageClassName": default_class, **given}}).request
+        if pods.role.number > left:
+            yield NewClaims(volume.get("name") or "", pods.role.number - left, request)
+
+
+def needed_by(claims: Iterable[NewClaims], spare: int) -> Counter[str]:
+    """Return the least that `claims` take of a quota, if a job can start without `spare` of its Pods."""
+    needed = Counter[str]()
+    for _, number, request in claims:
+        needed.update({name: max(number - spare, 0) * each for name, each in _claim_usage(request).items()})
+    return needed
+
+
+def _claim_usage(request: VolumeRequest) -> Counter[str]:
+    """Return what one claim takes, under the names that quotas have for it."""
+    usage = {f"requests.{_STORAGE}": request.size, _CLAIMS: 1}
+    of_class = {f"{request.storage_class}{OF_STORAGE_CLASS}{name}": usage[name] for name in usage}
+    return Counter({**usage, **of_class, f"count/{_CLAIMS}": 1})
+
+
+def counts_claims(quota: Json) -> bool:
+    """Return whether `quota` limits all claims of its namespace or of a class. Scopes select Pods."""
+    spec = quota.get("spec") or {}
+    is_about_claims = any(name.endswith((f"requests.{_STORAGE}", _CLAIMS)) for name in spec.get("hard") or ())
+    return is_about_claims and not (spec.get("scopes") or spec.get("scopeSelector"))
+
+
+def used_by_claims(before: State, now: State, quota: Json) -> Counter[str]:
+    """Return what claims take of `quota` `now`. Its status also counts claims that were not read `before`."""
+    prefix = f"{quota['metadata']['namespace']}/"
+    seen, present = Counter[str](), Counter[str]()
+    for total, state in ((seen, before), (present, now)):
+        for key, claim in state.volumes.claims.items():
+            if key.startswith(prefix):
+                total.update(_claim_usage(claim.request))
+    return present + (Counter(quota_amounts((quota.get("status") or {}).get("used"))) - seen)
+
+
+def broken_claim_bounds(size: int, limit_range: Json) -> Iterator[BrokenBound]:
+    """Yield the bounds that a claim of `size` bytes breaks."""
+    for index, item in items_of(limit_range, PERSISTENT_VOLUME_CLAIM.name):
+        for rule, sign in (("min", -1), ("max", 1)):
+            bound = (item.get(rule) or {}).get(_STORAGE)
+            if bound is not None and sign * (size - amount_of(_STORAGE, bound)) > 0:
+                yield BrokenBound(index, rule, _STORAGE, bound, None, "requests", size)
+
+
+def refused_claims(before: State, now: State, keys: Sequence[str]) -> Iterator[tuple[str, Faults]]:
+    """Yield the claims with `keys` that an API server refuses, if they are created or grow in order."""
+    growth = {key: _usage_in(now, key) - _usage_in(before, key) for key in keys}
+    for at, key in enumerate(keys):
+        namespace, size = key.partition("/")[0], now.volumes.claims[key].request.size
+        later = (growth[each] for each in keys[at + 1 :] if each.startswith(f"{namespace}/"))
+        found = [
+            f"LimitRange {each['metadata']['name']} has the {broken.rule} {broken.bound} for a claim"
+            for each in _readable(now, LIMIT_RANGE, namespace)
+            for broken in broken_claim_bounds(size, each)
+        ]
+        not_yet = sum(later, Counter[str]())
+        for quota in filter(counts_claims, _readable(now, RESOURCE_QUOTA, namespace)):
+            found += _excesses(quota, used_by_claims(before, now, quota) - not_yet, growth[key])
+        if found and growth[key]:
+            yield key, [faults.forbidden(_SIZE_FIELD, text) for text in found]
+
+
+def _excesses(quota: Json, total: Mapping[str, int], asked: Counter[str]) -> Iterator[str]:
+    for name, hard in hard_of(quota).items():
+        if asked[name] and total[name] > hard:
+            amounts = {"requested": asked[name], "used": total[name] - asked[name], "limited": hard}
+            told = (f"{word}: {name}={quantity_of(resource_of(name), amounts[word])}" for word in amounts)
+            yield f"exceeded quota: {quota['metadata']['name']}, {', '.join(told)}"
+
+
+def _usage_in(state: State, key: str) -> Counter[str]:
+    return _claim_usage(claim.request) if (claim := state.volumes.claims.get(key)) else Counter()
+
+
+def _readable(state: State, kind: ReadKind, namespace: str) -> Iterator[Json]:
+    return (each for each in objects_of_kind(state, kind, namespace) if not wrong_amount(kind, each))

@@ -1,0 +1,22 @@
+"""Karpenter's NodePool, which says which nodes it may add. Source: karpenter.sh/v1."""
+
+from typing import Final
+
+from ganger.domain.kube.kinds import Kind
+from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+
+NODE_POOL: Final = ReadKind(
+    Kind(name="NodePool", group="karpenter.sh", versions=("v1",), plural="nodepools", namespaced=False),
+    fields(
+        spec=fields(
+            "replicas",
+            limits=Value.AMOUNTS,
+            template=fields(
+                metadata=fields(labels=Value.LABELS),
+                spec=fields(
+                    requirements=fields("operator", "key values"), taints=fields("effect", "key value")
+                ),
+            ),
+        )
+    ),
+)
