@@ -12,7 +12,7 @@ from ganger.domain.workloads.jobs.registry import READERS
 from ganger.testing.manifests import node, pod
 from ganger.whatif.applying import apply_any
 from ganger.whatif.whatif import whatif
-from support.objects.busy_clusters import busy_clusters
+from support.objects.busy_clusters import BusyCluster, busy_clusters
 from support.objects.sample_jobs import SAMPLES
 from support.questions.asking import answer
 from support.running.observed import added, observed
@@ -53,6 +53,7 @@ def without_job(cluster, job):
 
 @settings(max_examples=rounds(15, ci=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
+@example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
 def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):
     job = cluster.waiting[-1]
     before = answer(cluster.objects, job.subject)

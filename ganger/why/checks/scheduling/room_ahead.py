@@ -19,6 +19,7 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.checks.awaited.ending_jobs import makes_room_for_itself
 from ganger.why.checks.awaited.examined import with_node_users
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import ends_one_by_one, never_fits
@@ -108,7 +109,8 @@ def _if_planned(case: Case, status: Effect) -> Iterator[Finding]:
         )
         summary = f"there is no room for {_LED}" if plan.is_led else _room_for(opinion)
         found = _room(status, summary, *cause_clauses(told), *_flavors(case))
-        group = None if plan.gang and ends_one_by_one(case) else before.group_of(plan.entity.name)
+        is_no_gang = plan.gang or (queued_workload(case) is not None and makes_room_for_itself(case))
+        group = None if is_no_gang and ends_one_by_one(case) else before.group_of(plan.entity.name)
         found = about_cause(_if_never(found, never_fits(before, plan.pods, group)), told)
         yield with_node_users(case, found, plan.pods) if found.is_blocking else found
 
