@@ -29,7 +29,7 @@ MODULES = {
     "quota": ("P39",),
     "why": ("P60", "P61", "P62", "P63", "P64", "P65"),
     "why_waiting": ("P67", "P68"),
-    "why_growth": ("P130", "P131", "P132"),
+    "why_growth": ("P130", "P131", "P132", "P133", "P134"),
     "why_large": ("P66",),
     "schedule": ("P70", "P74", "P75"),
     "schedule_memory": ("P76",),

@@ -1,11 +1,11 @@
-"""How the cpu of `ganger why` grows with the job and its rivals, and what a search in vain costs.
+"""How the cpu of `why` and `whatif` grows with the job and its rivals, and what a search in vain costs.
 
-Growth leaves out the start of the process, which is the cpu of `--deadline 0` for the smallest cluster.
+Growth leaves out the start of the process, which is the cpu for one job: for `why`, with `--deadline 0`.
 In the log `unbound_claim.jsonl.zst`, no change that ganger tries can start the Pod `vol`.
 """
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from statistics import median
 from tempfile import TemporaryDirectory
@@ -30,6 +30,8 @@ def measure() -> list[Row]:
         Row("P130", "`why` where nothing helps", "`--deadline 0`", search / no_search, THE_COST),
         Row("P131", "`why`, 1,000 waiting Jobs that differ in memory", "100 Jobs", jobs, THE_COST),
         Row("P132", "`why` for a gang of 2,000 Pods on 250 full nodes", "200 Pods", gang, THE_COST),
+        Row("P133", "`whatif -f` with 500 Jobs that fit", "250 Jobs", _whatif_growth(64), THE_COST),
+        Row("P134", "`whatif -f` with 500 Jobs that wait", "250 Jobs", _whatif_growth(0), THE_COST),
     ]
 
 
@@ -54,13 +56,27 @@ def _full_nodes(count: int, gpus: int) -> Iterator[Manifest]:
 
 def _growth(objects_of: Callable[[int], Iterator[Manifest]], job: str, small: int, large: int) -> float:
     with TemporaryDirectory() as folder:
-        files = {size: Path(folder, f"{size}.json") for size in (1, small, large)}
-        for size, file in files.items():
-            file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [*objects_of(size)]}))
-        commands = [(GANGER, "why", job, "-n", TEAM, "-f", str(file)) for file in files.values()]
+        files = [_saved(Path(folder, f"{size}.json"), objects_of(size)) for size in (1, small, large)]
+        commands = [(GANGER, "why", job, "-n", TEAM, "-f", file) for file in files]
         commands[0] += ("--deadline", "0")
         start_s, small_s, large_s = _median_cpu(commands)
     return (large_s - start_s) / (small_s - start_s)
+
+
+def _whatif_growth(free_nodes: int) -> float:
+    free = (node(f"free-{number}", cpu=96, memory="1Ti", gpu=8) for number in range(free_nodes))
+    jobs = [plain_job(f"new-{number}", 0, None)[0] | {"status": {}} for number in range(500)]
+    with TemporaryDirectory() as folder:
+        cluster = _saved(Path(folder, "cluster.json"), [*_full_nodes(9, gpus=8), *free])
+        files = [_saved(Path(folder, f"{size}.json"), jobs[:size]) for size in (1, 250, 500)]
+        whatif = GANGER, "whatif", "--from", cluster, "--deadline", "600", "-f"
+        start_s, small_s, large_s = _median_cpu([(*whatif, file) for file in files])
+    return (large_s - start_s) / (small_s - start_s)
+
+
+def _saved(file: Path, objects: Iterable[Manifest]) -> str:
+    file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [*objects]}))
+    return str(file)
 
 
 def _median_cpu(commands: list[tuple[str, ...]]) -> list[float]:

@@ -15,6 +15,7 @@ from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
+from ganger.domain.workloads.jobs.ownership import index_kept_across
 from ganger.domain.workloads.jobs.pods_of_jobs import facts_in
 from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -191,7 +192,8 @@ def submitted(
     roles = _with_annotations(roles, written, job.parts[0].reader if job.parts else None)
     made = objects_of_job(case, written, roles, needed, queue.placings if queue else None)
     if made.events:
-        fork.cluster.append(made.events, actor=USER)
+        with index_kept_across(fork.state, case.makers, made.events):
+            fork.cluster.append(made.events, actor=USER)
     if made.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
     findings += (each for each in made.findings if each not in findings)

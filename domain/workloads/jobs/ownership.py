@@ -1,12 +1,16 @@
 """Who owns what in one namespace of a State: an index that is built once for each position."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from itertools import chain
+from operator import is_
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.kinds import POD
+from ganger.domain.log.events import Added, Payload, PodAdded
 from ganger.domain.log.unchecked_names import as_name, as_owner_kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
@@ -148,15 +152,7 @@ class Ownership(OwnerLines):
         super().__init__(namespace, read.get, lambda pod: made[pod].maker if pod in made else None)
         for (kind, name), found in sorted(read.items()):
             self._node(Owner(kind, name, found.uid), Maker((), ()), 0)
-        direct: dict[Maker, JobNode | None] = {}
-        for subject, (record, maker) in made.items():
-            if isinstance(record, Pod) and record.group is not None:
-                self.members.setdefault(record.group, []).append(record)
-            if maker not in direct:
-                direct[maker] = self.owning(maker)
-            if (node := direct[maker]) is not None:
-                node.records.append(record)
-                self.node_of[subject] = node
+        self.add(made.values())
         known = {node.owner.uid for node in self._nodes.values()}
         for owner in refused:
             if owner.uid not in known:
@@ -165,7 +161,19 @@ class Ownership(OwnerLines):
         """An object that was read hides what is left of an earlier one with its name."""
         for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
             self.jobs.setdefault(node.ref, node)
-        del self._maker_of  # it would keep `made` in memory
+        self._maker_of = lambda _: None  # it would keep `made` in memory
+
+    def add(self, made: Iterable[tuple[Pod | Group, Maker]]) -> None:
+        """File Pods and groups under their owners."""
+        direct: dict[Maker, JobNode | None] = {}
+        for record, maker in made:
+            if isinstance(record, Pod) and record.group is not None:
+                self.members.setdefault(record.group, []).append(record)
+            if maker not in direct:
+                direct[maker] = self.owning(maker)
+            if (node := direct[maker]) is not None:
+                node.records.append(record)
+                self.node_of[record.subject] = node
 
 
 class _MadeRecord(NamedTuple):
@@ -180,12 +188,8 @@ class _Namespaces:
         self.records: dict[str, list[Pod | Group]] = defaultdict(list)
         self.read: dict[str, dict[tuple[str, str], ReadObject]] = defaultdict(dict)
         self.indexes: dict[str, Ownership] = {}
-        records: Sequence[Pod | Group] = [
-            *state.composites.values(),
-            *state.groups.values(),
-            *state.pods.values(),
-        ]
-        for record in records:
+        self.filed = _records_by_kind(state)
+        for record in chain(*self.filed):
             self.records[record.namespace].append(record)
         for kind in job_kinds_in(state):
             for found in list(state.read_objects.get(kind, {}).values()):
@@ -199,7 +203,32 @@ class _Namespaces:
                 self.refused[found.key.partition("/")[0]].append(owner)
 
 
+def _records_by_kind(state: State) -> list[list[Pod | Group]]:
+    return [list(kind.values()) for kind in (state.composites, state.groups, state.pods)]
+
+
 _namespaces: Final = once_per_state(_Namespaces)
+
+
+@contextmanager
+def index_kept_across(state: State, makers: Makers, events: Iterable[Payload]) -> Iterator[None]:
+    """Keep the index of a copy of a cluster, while its `state` gets the `events` of a job that it has read.
+
+    If they only add objects, those are filed, so that many jobs do not cost one index each. No other thread
+    may use `state`.
+    """
+    known = _namespaces(state)
+    yield
+    kinds = list(zip(known.filed, _records_by_kind(state), strict=True))
+    if all(isinstance(each, Added | PodAdded) for each in events) and all(
+        all(map(is_, before, after)) for before, after in kinds
+    ):
+        known.filed = [after for _, after in kinds]
+        for record in (record for before, after in kinds for record in after[len(before) :]):
+            known.records[record.namespace].append(record)
+            if record.namespace in known.indexes:
+                known.indexes[record.namespace].add(makers.each([record]))
+        state.remembered(_Namespaces, state.position, lambda: known)
 
 
 def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:

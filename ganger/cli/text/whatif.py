@@ -167,7 +167,8 @@ def _facts(job: SubmittedJob, found: WhatIf) -> Iterator[tuple[str, Cell]]:
         yield "Kueue", f"it would have {_quota(admission)}"
     elif admission is not None and admission.reserved is False and not job.cause:
         yield "Kueue", "it would wait for quota"
-    entities = job.names.union(*(each.entities for each in found.jobs if each.job in job.names))
+    names = job.names
+    entities = names.union(*(each.entities for each in found.jobs if each.job in names))
     if any(each.startswith(POD_GROUP) for each in job.listed_as):
         entities -= {job.subject}  # a Pod that has joined a group counts there
     own = [each.changed for each in found.differences if each.entity in entities and each.changed]
