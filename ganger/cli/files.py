@@ -82,11 +82,12 @@ def read_manifests(
     recursive: bool = False,
     also: Callable[[dict[str, Any]], object] | None = None,
     if_saved_cluster: str = "",
+    through: Callable[[Document], Document] = lambda document: document,
 ) -> Manifests:
     """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
     input. Kinds that do not matter for scheduling are skipped, and a note counts them. A job stands for
     its Pods. What the caller takes `also` stays as it is. `if_saved_cluster` ends a warning for each path
-    that looks like one.
+    that looks like one. Each document first passes `through`, also if it is skipped.
 
     Raises CannotDo if a path does not exist or there are no manifests, and BadRequest with file, document,
     line and column for malformed files.
@@ -97,7 +98,7 @@ def read_manifests(
         found = list(_documents_in(path, recursive=recursive))
         if if_saved_cluster and _is_saved_cluster([each.value for each in found]):
             warn(f"{path} looks like a saved cluster, {if_saved_cluster} {shlex.quote(str(path))}")
-        for document in found:
+        for document in map(through, found):
             if also is not None and also(document.value):
                 documents.append(document)
             elif is_skipped(document.value):

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import timedelta
-from typing import Self
+from typing import Literal, Self
 
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import read_configuration, read_manifests
@@ -122,12 +122,15 @@ class OpenedCluster:
         configuration: Document | None = None,
         span: str | timedelta | None = None,
         deadline: float = DEADLINE_S,
+        dry_run: Literal["none", "server"] = "none",
     ) -> WhatIf:
         """Which jobs a change affects. It is simulated on a copy, for `span` or until nothing more happens.
 
         `manifests` are dicts, paths, or YAML text. `add_nodes` has the number of new nodes by the node that
         they are like. The answer is not `complete` if the simulation takes more than `deadline` seconds.
+        With `dry_run="server"`, the API server checks and completes the manifests, and stores nothing.
         """
+        _check_choice("dry_run", dry_run, ("none", "server"))
         home, added = namespace or self._namespace, add_nodes or {}
         with self._asking() as questions:
             applied, deleted = documents(manifests, "manifests"), several(delete)
@@ -136,9 +139,15 @@ class OpenedCluster:
                 namespace=home,
                 config=None if config is None else read_configuration(config),
                 delete=parse_named(deleted, home, kind_to_delete) if deleted else (),
-                apply=read_manifests(applied, also=is_kept_whole) if applied else None,
+                apply=read_manifests(applied, also=is_kept_whole) if applied and dry_run == "none" else None,
                 nodes=node_changes(list(added.values()), list(added), several(cordon), several(drain)),
             )
+            if dry_run == "server":
+                if (observed := self._settings.observed) is None or observed.files or not applied:
+                    raise CannotDo(
+                        "dry_run: 'server' needs manifests, and context= or kubeconfig= in ganger.open"
+                    )
+                changes = changes.after_dry_run(observed, applied)
             return questions.whatif(Simulation(changes, moment_text(at, "at"), _span_text(span), deadline))
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:

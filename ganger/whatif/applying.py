@@ -1,6 +1,6 @@
 """Applies manifests to a fork, also of kinds that are only read, and refuses changed immutable fields."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import count
 from typing import Any, Final
 from uuid import NAMESPACE_URL, uuid5
@@ -38,17 +38,19 @@ from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 
-def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[RequestOutcome]:
+def apply_any(
+    cluster: Cluster, manifests: Sequence[dict[str, Any]], accepted: Container[str] = ()
+) -> list[RequestOutcome]:
     """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused.
 
-    Jobs of unknown kinds are left out.
+    Jobs of unknown kinds are left out. The API server has checked those whose subjects are `accepted`.
     """
     numbers, readers = count(), readers_in(cluster.state)
     named = [
         _with_name(cluster.state, each, numbers) for each in manifests if not is_unknown_job(each, readers)
     ]
     for manifest in named:
-        check_manifest(manifest, readers)
+        check_manifest(manifest, readers, is_accepted=_subject_of(manifest) in accepted)
     _check_namespaces(cluster.state, named)
     named = [_as_stored(cluster, each) for each in named]
     outcomes = cluster.apply(
@@ -58,8 +60,13 @@ def apply_any(cluster: Cluster, manifests: Sequence[dict[str, Any]]) -> list[Req
         if is_gang(manifest):
             outcomes.append(apply_gang(cluster, manifest))
         elif (declared := declared_for(manifest, readers)) is not None:
-            outcomes.append(_apply_read(cluster, declared, manifest))
+            outcomes.append(_apply_read(cluster, declared, manifest, _subject_of(manifest) in accepted))
     return outcomes
+
+
+def _subject_of(manifest: dict[str, Any]) -> str:
+    metadata = own if isinstance(own := manifest.get("metadata"), dict) else {}
+    return f"{manifest.get('kind')}/{metadata.get('namespace')}/{metadata.get('name')}"
 
 
 def _with_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -> dict[str, Any]:
@@ -125,14 +132,18 @@ def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
     )
 
 
-def _apply_read(cluster: Cluster, declared: ReadKind, manifest: dict[str, Any]) -> RequestOutcome:
+def _apply_read(
+    cluster: Cluster, declared: ReadKind, manifest: dict[str, Any], is_accepted: bool
+) -> RequestOutcome:
     state, key = cluster.state, ref_of(declared, manifest).key
     known = state.read_objects.get(declared.name, {}).get(key)
     if declared.kind.group == "batch":
         refuse(manifest, new_zone_faults(manifest, {} if known is None else known.manifest))
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
-        (manifest, []) if known is None else as_updated(declared, manifest, known.manifest, minor)
+        (manifest, [])
+        if known is None or is_accepted
+        else as_updated(declared, manifest, known.manifest, minor)
     )
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
     cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER)

@@ -8,7 +8,7 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.admission.placeholders import COUNTS, placeholder_faults, values_in
 from ganger.domain.errors import BadRequest, FieldError
-from ganger.domain.workloads.creation.manifest_faults import manifest_faults
+from ganger.domain.workloads.creation.manifest_faults import is_built_in, manifest_faults
 from ganger.domain.workloads.jobs.pods_of_jobs import MOST_PODS, qualified_kind
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
 
@@ -16,11 +16,17 @@ _MOST_NAMED: Final = 3
 _OLD_ZONE: Final = "US/Pacific"
 
 
-def check_manifest(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> None:
-    """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods."""
+def check_manifest(
+    manifest: Mapping[str, Any], readers: Readers = READER_OF, *, is_accepted: bool = False
+) -> None:
+    """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods.
+
+    An API server that has accepted it has validated a built-in kind, but not the templates of another kind.
+    """
     refuse(manifest, placeholder_faults(manifest))
-    refuse(manifest, manifest_faults(manifest, readers))
-    refuse(manifest, [*_zone_faults(manifest), *_size_faults(manifest, readers)])
+    if not (is_accepted and is_built_in(manifest)):
+        refuse(manifest, [*manifest_faults(manifest, readers)] or _zone_faults(manifest))
+    refuse(manifest, _size_faults(manifest, readers))
 
 
 def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError]) -> None:

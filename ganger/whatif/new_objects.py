@@ -4,10 +4,11 @@ Its API server completes or refuses the Pods, Kueue's webhooks put them into a q
 """
 
 import dataclasses
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from functools import cached_property
 from typing import Final
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
@@ -43,24 +44,36 @@ MOST_PODS: Final = 100
 """Only so many single Pods of a change are judged one by one."""
 
 
-def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) -> list[Submission]:
-    """Returns the Pods without a controller, which are jobs of their own. Raises BadRequest for a refusal."""
+def admit_new(
+    without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], accepted: Container[str] = ()
+) -> list[Submission]:
+    """Returns the Pods without a controller, which are jobs of their own. Raises BadRequest for a refusal.
+
+    The objects whose subjects are `accepted` have passed the real admission in a dry run.
+    """
     claims = {one.key: one.object for one in outcomes if one.kind is PERSISTENT_VOLUME_CLAIM and one.object}
     for key, refusals in refused_claims(without.state, changed.state, list(claims)):
         refuse({**claims[key], "kind": PERSISTENT_VOLUME_CLAIM.name}, refusals)
     if changed.state.observed is None:
         return []
+
+    def has_passed(ref: Ref) -> bool:  # a dry run does not see a default queue among the manifests
+        had, has = (kueue.has_default_queue(each.state, ref.namespace) for each in (without, changed))
+        return ref.subject in accepted and had >= has
+
     new = [each for each in outcomes if each.change == "created" and each.object is not None]
     for each in new:
         if each.kind.qualified in readers_in(changed.state):
-            _pass_kueue_webhook(changed, each)
+            _pass_kueue_webhook(changed, each, has_passed(Ref.of(f"{each.kind.name}/{each.key}")))
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
     pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
     if checked := [changed.state.pods[_ref_of(pod).key] for pod in pods[:MOST_PODS]]:
         changed.cluster.append([_gone(each) for each in checked], actor=USER)  # they come again, in turn
     gated: list[Manifest] = []
-    found = [_admit_pod(without, changed, pod, gated.append) for pod in pods[:MOST_PODS]]
+    found = [
+        _admit_pod(without, changed, pod, gated.append, has_passed(_ref_of(pod))) for pod in pods[:MOST_PODS]
+    ]
     doubts = dict(_add_with_workloads(changed, gated))
     return [
         *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in found),
@@ -71,32 +84,38 @@ def admit_new(without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome]) 
     ]
 
 
-def _pass_kueue_webhook(fork: Fork, job: RequestOutcome) -> None:
+def _pass_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> None:
     """Raises BadRequest if the webhook would refuse the job."""
     reader, state = readers_in(fork.state)[job.kind.qualified], fork.state
     declared = reader.declared
     stored = state.read_objects[declared.name][job.key]
-    if (
-        labelled := kueue.with_queue_labels(state, stored.manifest, job.object or {}, readers_in(state))
-    ) is not None:
+    written = job.object or {}
+    labelled = kueue.with_queue_labels(
+        state, stored.manifest, written, readers_in(state), has_passed=has_passed
+    )
+    if labelled is not None:
         edit = read_edit(state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid)
         fork.cluster.append(edit, actor=USER)
-    if has_queues(state):
-        refuse(
-            stored.manifest,
-            reader.kueue_faults(job.object or {}, kueue.queue_of(labelled or stored.manifest)),
-        )
+    if has_queues(state) and not has_passed:
+        refuse(stored.manifest, reader.kueue_faults(written, kueue.queue_of(labelled or stored.manifest)))
 
 
-def _admit_pod(without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None]) -> Submission:
-    """Add the Pod to `fork` as its cluster would make it. If Kueue gates it, `gate` gets it."""
+def _admit_pod(
+    without: Fork, fork: Fork, written: Manifest, gate: Callable[[Manifest], None], has_passed: bool
+) -> Submission:
+    """Add the Pod to `fork` as its cluster would make it. If Kueue gates it, `gate` gets it.
+
+    A Pod that `has_passed` a dry run is complete. But that run did not count the other Pods against a quota.
+    """
     ref, state = _ref_of(written), fork.state
-    assumed = assumptions(state, written["spec"])
+    assumed = () if has_passed else assumptions(state, written["spec"])
     case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
-    if refusals := _refusals(case):
+    if refusals := [
+        each for each in _refusals(case) if not has_passed or each.code == Code.CREATION_QUOTA_EXCEEDED
+    ]:
         return Submission(ref, refusals, 1, "", assumed=assumed)
-    pod = as_created(state, ref.namespace, written)
-    if (labelled := kueue.with_queue_labels(state, pod, pod, {})) is not None:
+    pod = written if has_passed else as_created(state, ref.namespace, written)
+    if not has_passed and (labelled := kueue.with_queue_labels(state, pod, pod, {})) is not None:
         pod, assumed = labelled, (*kueue.assumed_labels(labelled, pod), *assumed)
     if kueue.queue_of(pod) and has_queues(state):
         gate(kueue.gated(pod))

@@ -1,11 +1,29 @@
 """What `whatif` says of a job among the manifests of its change."""
 
+from collections.abc import Mapping
+from typing import Final
+
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.why.answer.explanation import HelpfulChange
+
+
+class DryRun(WhatIfPart, frozen=True, kw_only=True):
+    """Whether the API server was `asked` about the manifests. Objects are named as `Kind/namespace/name`.
+
+    `unchecked` says why the server has not judged an object, and `warnings` are those of the server.
+    """
+
+    asked: bool = False
+    accepted: tuple[str, ...] = ()
+    unchecked: Mapping[str, str] = {}
+    warnings: Mapping[str, tuple[str, ...]] = {}
+
+
+NOT_ASKED: Final = DryRun()
 
 
 class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
@@ -42,6 +60,15 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         """Why it would not start, or why ganger cannot tell."""
         causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
+
+    def after(self, dry_run: DryRun) -> "SubmittedJob":
+        """Add the server's warnings. An unchecked job gets no answer, and any unchecked object no yes."""
+        own = (why for name, why in dry_run.unchecked.items() if self.subject == name)
+        others = (f"{name} is not checked: {why}" for name, why in dry_run.unchecked.items() if self.starts)
+        job = replace(self, warnings=(*self.warnings, *dry_run.warnings.get(self.subject, ())))
+        if doubt := next(own, "") or next(others, ""):
+            return replace(job, starts=None, not_judged=doubt)
+        return job
 
     def cut_short(self) -> "SubmittedJob":
         """The answer if the simulation has not ended: Pods that wait for nodes may still get them."""

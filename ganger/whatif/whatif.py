@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import zip_longest
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
@@ -39,7 +40,7 @@ from ganger.whatif.new_objects import admit_new
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
 from ganger.whatif.submissions import Submission, release, submit
-from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 
@@ -100,7 +101,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     jobs among the manifests of the change. Where the queues of Kueue were read, `admissions` has the
     Workloads that the change affects, and `held` leaves them out. `jobs` has `differences` by job, and
     `compared_jobs` counts in the same way. `waiting_by_cause` has all jobs that wait in both forks.
-    `not_watched` is as for `why`.
+    `not_watched` is as for `why`. A simulated cluster has no API server, and so no `dry_run`.
     """
 
     fork: LogMoment
@@ -123,6 +124,7 @@ class WhatIf(WhatIfPart, frozen=True, kw_only=True):
     waiting_by_cause: tuple[WaitingForCause, ...] = ()
     drain: DrainOutcome | None = None
     not_watched: tuple[str, ...] | UnsetType = UNSET
+    dry_run: DryRun | UnsetType = UNSET
 
     @property
     def same(self) -> bool:
@@ -145,6 +147,7 @@ def whatif(
     nodes: NodeChanges = NO_NODE_CHANGES,
     all_waiting: bool = False,
     unknown: Sequence[SubmittedJob] = (),
+    dry_run: DryRun = NOT_ASKED,
 ) -> WhatIf:
     """Compare what happens with and without `change`, from the moment `at` (None: now) on.
 
@@ -156,7 +159,8 @@ def whatif(
 
     `nodes` are changed after `change`. That raises NotFound, and BadRequest for a drain that never ends. With
     `all_waiting`, the cause is looked up for all that still waits, however much that is. `unknown` are the
-    submitted jobs that `change` leaves out, since ganger does not know their kinds.
+    submitted jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the
+    API server said of the manifests.
     """
     nodes.check()
     ends = time.monotonic() + deadline_s
@@ -171,7 +175,7 @@ def whatif(
     of_nodes, daemons = nodes.make(changed.cluster)
     outcomes += of_nodes
     drain = Drain(changed, without.state, set(nodes.drain))
-    single_pods = admit_new(without, changed, outcomes)
+    single_pods = admit_new(without, changed, outcomes, dry_run.accepted)
     kueue = Admissions(without, changed, outcomes) if Admissions.apply_to(changed, outcomes) else None
     queued = kueue.act() if kueue else {}
     released = list(release(without, changed, outcomes, queued))
@@ -220,9 +224,14 @@ def whatif(
         waiting_by_cause=tuple(waiting.by_cause(unaffected, job_of)),
         drain=drained,
         not_watched=(without.state.observed is not None and not_watched_at(parent.log, start)) or UNSET,
+        dry_run=UNSET if without.state.observed is None else dry_run,
     )
-    jobs = _with_warnings((_result(one, changed, job_of, complete=complete) for one in submissions), outcomes)
-    return replace(answer, submitted=(*_with_remedies(jobs, submissions, forks, outcomes, late), *unknown))
+    jobs = _with_warnings(
+        [*(_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
+        outcomes,
+        dry_run,
+    )
+    return replace(answer, submitted=tuple(_with_remedies(jobs, submissions, forks, outcomes, late)))
 
 
 def _result(
@@ -236,9 +245,11 @@ def _result(
     return job if complete else job.cut_short()
 
 
-def _with_warnings(jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome]) -> list[SubmittedJob]:
+def _with_warnings(
+    jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome], dry_run: DryRun
+) -> list[SubmittedJob]:
     warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
-    return [replace(job, warnings=warnings.get(job.subject, ())) for job in jobs]
+    return [replace(job, warnings=warnings.get(job.subject, ())).after(dry_run) for job in jobs]
 
 
 def _with_remedies(
@@ -252,7 +263,7 @@ def _with_remedies(
     without, changed = forks
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.of(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
-    for job, submission in zip(jobs, submissions, strict=True):
+    for job, submission in zip_longest(jobs, submissions):  # the unknown jobs come last, and have no answer
         if job.starts is not False or (case := submission.case(changed)) is None:
             yield job
         elif searches >= _MOST_SEARCHES or late():

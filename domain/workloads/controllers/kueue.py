@@ -25,6 +25,8 @@ from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_read
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 
 DEFAULT_QUEUE: Final = "default"
+_GATE: Final = "kueue.x-k8s.io/admission"
+_SUSPENDING_PARENT: Final = "kueue.x-k8s.io/pod-suspending-parent"
 _DEFAULT_CLASS: Final = "default"
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 
@@ -45,17 +47,25 @@ def is_managed_kind(manifest: Mapping[str, Any]) -> bool:
 
 
 def with_queue_labels(
-    state: State, new: Mapping[str, Any], written: Mapping[str, Any], readers: Mapping[str, JobReader]
+    state: State,
+    new: Mapping[str, Any],
+    written: Mapping[str, Any],
+    readers: Mapping[str, JobReader],
+    *,
+    has_passed: bool = False,
 ) -> Manifest | None:
     """Return a `new` job or Pod with the queue and priority class that Kueue gives it; None for no change.
 
     If only the templates of the job as `written` name a queue, Kueue admits the Jobs or Pods that are made of
-    them. These need the same quota as the whole job, so the job gets their labels here.
+    them. These need the same quota as the whole job, so the job gets their labels here. Only these are
+    added to a job that `has_passed` the real webhooks.
     """
     metadata, labels = new["metadata"], _queue_labels(new)
-    if metadata.get("ownerReferences"):
+    if metadata.get("ownerReferences") or (has_passed and queue_of(new) and not _makes_jobs(new)):
         return None
-    has_default = has_default_queue(state, metadata["namespace"])
+    has_default = has_default_queue(state, metadata["namespace"]) and not (
+        has_passed and is_managed_kind(new)
+    )
     if QUEUE_LABEL not in labels and has_default and is_managed_kind(new):
         labels[QUEUE_LABEL] = DEFAULT_QUEUE
     elif (reader := readers.get(qualified_kind(new))) and (QUEUE_LABEL not in labels or _makes_jobs(new)):
@@ -66,6 +76,15 @@ def with_queue_labels(
     if QUEUE_LABEL in labels and _DEFAULT_CLASS in kueue_reading(state).priorities:
         labels.setdefault(PRIORITY_LABEL, _DEFAULT_CLASS)
     return None if labels == _queue_labels(new) else _labelled(new, labels)
+
+
+def is_ignored(new: Mapping[str, Any]) -> bool:
+    """Return whether a job or Pod names a queue, but has passed the real webhooks without a stop by Kueue."""
+    values = [(field, value) for *_, field, value in values_in(new, ())]
+    fields = {field for field, _ in values}
+    is_stopped = ("suspend", True) in values or ("name", _GATE) in values or _SUSPENDING_PARENT in fields
+    is_own = not (new["metadata"].get("ownerReferences") or _makes_jobs(new))
+    return bool(queue_of(new)) and "image" in fields and is_own and not is_stopped
 
 
 def assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> Iterator[str]:
@@ -111,8 +130,9 @@ def _queue_labels(manifest: Mapping[str, Any]) -> dict[str, str]:
 
 
 def gated(pod: Mapping[str, Any]) -> Manifest:
-    """A Pod that names a queue, as the webhook leaves it."""
-    gates = [*(pod["spec"].get("schedulingGates") or ()), {"name": "kueue.x-k8s.io/admission"}]
+    """A Pod that names a queue, as the webhook leaves it. It gets the gate only once."""
+    gates = list(pod["spec"].get("schedulingGates") or ())
+    gates += [] if {"name": _GATE} in gates else [{"name": _GATE}]
     return _labelled({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, {MANAGED: "true"})
 
 

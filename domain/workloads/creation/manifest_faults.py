@@ -75,6 +75,11 @@ def manifest_faults(manifest: Mapping[str, Any], readers: _Readers) -> Faults:
     yield from found or _quantity_faults(manifest)
 
 
+def is_built_in(manifest: Mapping[str, Any]) -> bool:
+    """Return whether an API server validates the Pod template of `manifest` itself."""
+    return qualified_kind(manifest) in _BUILT_IN
+
+
 def left_to_operator(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
     """Yield a clause for each fault of a template that its operator may mend."""
     for fault, is_certain in _faults(manifest, readers):

@@ -56,6 +56,12 @@ def _read_span(context: click.Context, parameter: click.Parameter, text: str | N
     is_flag=True,
     help="Exit with 0 if all submitted jobs would start, 1 if one would not, 2 if ganger cannot tell.",
 )
+@click.option(
+    "--dry-run",
+    type=click.Choice(["none", "server"]),
+    default="none",
+    help="With server, the API server checks and completes the manifests of -f. It stores nothing.",
+)
 @options.namespace_option
 @click.option(
     "--for",
@@ -90,6 +96,7 @@ def command(
     like: tuple[str, ...],
     all_waiting: bool,
     require_start: bool,
+    dry_run: str,
     namespace: str,
     span: str | None,
     deadline: float,
@@ -114,8 +121,14 @@ def command(
         namespace=namespace,
         config=None if config is None else read_configuration(config),
         delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
-        apply=_applied(files, recursive=recursive) if files else None,
+        apply=_applied(files, recursive=recursive) if files and dry_run == "none" else None,
     )
+    if dry_run == "server":
+        if server is not None or settings.observed is None or settings.observed.files or not files:
+            raise click.UsageError(
+                "--dry-run=server needs -f, and a running cluster: --context or --kubeconfig"
+            )
+        changes = changes.after_dry_run(settings.observed, files, recursive=recursive)
     with open_questions(settings, server, writable=save is not None) as questions:
         found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
     if require_start:

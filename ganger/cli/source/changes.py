@@ -1,20 +1,27 @@
 """What a user asks `whatif` to simulate."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from contextlib import closing
+from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
+from msgspec import structs
+
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import Manifests, naming_the_place
+from ganger.cli.files import Manifests, PastedText, naming_the_place, read_manifests
 from ganger.cli.named_objects import existing
+from ganger.cli.settings import ObservedCluster
 from ganger.cli.targets import NamedObject
+from ganger.domain.admission.documents import Document
+from ganger.domain.errors import Refused
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, known_kind
 from ganger.domain.workloads.jobs.registry import Readers
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any
 from ganger.whatif.node_changes import NodeChanges, NodesLike
-from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unknown_kinds import unknown_jobs
+from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
+from ganger.whatif.unknown_kinds import is_kept_whole, unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, as_wanted
 from ganger.why.trial.editing import declared_for
 from ganger.worker.batch import RequestOutcome
@@ -30,6 +37,37 @@ class AskedChanges:
     delete: Sequence[NamedObject]
     apply: Manifests | None
     nodes: NodeChanges
+    dry_run: DryRun = NOT_ASKED
+
+    def after_dry_run(
+        self, cluster: ObservedCluster, paths: Sequence[str | PastedText], *, recursive: bool = False
+    ) -> "AskedChanges":
+        """Add the manifests in `paths` as the API server returns them. Raises CannotDo if it refuses one."""
+        from ganger.sources.api_server.client import ApiClient
+        from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
+        from ganger.sources.api_server.opening import find_access
+
+        answers: list[DryRunAnswer] = []
+
+        def send(document: Document) -> Document:
+            try:
+                answers.append(sender.send(as_wanted([document.value])[0]))
+            except Refused as refusal:
+                raise CannotDo(f"{document.place}: {refusal}") from refusal
+            return structs.replace(document, value=answers[-1].manifest)
+
+        access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
+        with closing(ApiClient(access)) as client:
+            deleted = [Ref.of(f"{each.kind.name}/{each.key}") for each in self.delete]
+            sender = DryRunSender(client, self.namespace, deleted)
+            manifests = read_manifests(paths, recursive=recursive, also=is_kept_whole, through=send)
+        dry_run = DryRun(
+            asked=True,
+            accepted=tuple(each.ref.subject for each in answers if not each.doubt),
+            unchecked={each.ref.subject: each.doubt for each in answers if each.doubt},
+            warnings={each.ref.subject: tuple(each.warnings) for each in answers if each.warnings},
+        )
+        return replace(self, apply=manifests, dry_run=dry_run)
 
     @property
     def manifests(self) -> list[dict[str, Any]]:
@@ -59,7 +97,7 @@ class AskedChanges:
         outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with naming_the_place(self.apply):
-                outcomes += apply_any(cluster, self.manifests)
+                outcomes += apply_any(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
 
 

@@ -117,6 +117,7 @@ class LocalQuestions:
             nodes=asked.changes.nodes,
             all_waiting=asked.all_waiting,
             unknown=asked.changes.unknown(readers_in(self.cluster.state)),
+            dry_run=asked.changes.dry_run,
         )
 
     def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":

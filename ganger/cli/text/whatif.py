@@ -110,7 +110,23 @@ def warnings_of(found: WhatIf, *, quoting: bool = True) -> list[str]:
         *map(_taint_eviction, found.taint_evictions),
         *map(_held, found.held),
         *_not_judged(found, quoting=quoting),
+        *_about_dry_run(found),
     ]
+
+
+def _about_dry_run(found: WhatIf) -> Iterator[str]:
+    if not (dry_run := found.dry_run):
+        return
+    if not dry_run.asked and any(job.starts for job in found.submitted):
+        yield "The API server was not asked. To ask it, use --context NAME --dry-run=server"
+    if dry_run.accepted:
+        yield f"The API server accepts {listed(dry_run.accepted, what='objects')} in a dry run"
+    jobs = {job.subject for job in found.submitted}
+    for name, why in dry_run.unchecked.items():
+        if name not in jobs:
+            yield f"Cannot tell whether the API server accepts {name}: {why}"
+    for name, warnings in dry_run.warnings.items():
+        yield from (f"Warning for {name}: {each}" for each in warnings if name not in jobs)
 
 
 def _still_waiting(found: WhatIf, *, every: bool) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Requests to an API server, which only read. Asked again is what a healthy server refuses for a moment.
+"""Requests to an API server, which change nothing: each is a GET or a dry run.
 
 An API server answers within 60 seconds, or closes the connection. When it has just started, it forbids for a
 moment what is allowed, and names no flow schema in the answer. When it has too much to do, it says when to
@@ -7,6 +7,7 @@ come again. All of that is waited for here. What is raised is final, and says wh
 
 import io
 import os
+import re
 import ssl
 import time
 from collections.abc import Callable, Iterator, Mapping
@@ -48,6 +49,7 @@ SOON_S: Final = 1.0
 TIME_PATIENCE_S: Final = 3
 
 _JSON: Final = "application/json"
+_WARNING: Final = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
 _NO_QUERY: Final[Mapping[str, str | int]] = {}
 
 Body = TypeVar("Body")
@@ -58,6 +60,15 @@ class Reply(NamedTuple):
 
     body: bytes
     at: int
+    warnings: tuple[str, ...] = ()
+
+
+class _Sent(NamedTuple):
+    """What a request has that is no GET."""
+
+    method: str
+    body: bytes
+    media_type: str = _JSON
 
 
 class _StatusBody(msgspec.Struct, frozen=True):
@@ -131,8 +142,20 @@ class ApiClient:
 
     def get(self, path: str, query: Mapping[str, str | int] = _NO_QUERY, *, accept: str = _JSON) -> Reply:
         """The answer to a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
-        response, body = self._accepted(path, query, accept)
-        return Reply(body, _time_of(response) or int(time.time()) * 1_000_000)
+        return _reply(*self._accepted(path, query, accept))
+
+    def dry_run(
+        self, method: str, path: str, body: object, query: Mapping[str, str], media_type: str = _JSON
+    ) -> Reply:
+        """Send `body` as JSON, and return what the server would have stored. Raises as `get`."""
+        return _reply(
+            *self._accepted(path, query, _JSON, _Sent(method, msgspec.json.encode(body), media_type))
+        )
+
+    def review(self, path: str, document: bytes, form: type[Body]) -> Body:
+        """The answer to the POST of a review. Raises as `get`, but does not wait for a busy server."""
+        _, body = self._accepted(path, _NO_QUERY, _JSON, _Sent("POST", document), tries=1)
+        return self.decoded(body, form, path)
 
     def server_time(self) -> int | None:
         """The server's time in microseconds, which a refusal tells too; None if it tells none.
@@ -141,7 +164,7 @@ class ApiClient:
         """
         with closing(self._alike(credentials=self._credentials, patience_s=TIME_PATIENCE_S)) as client:
             try:
-                return _time_of(client._exchange("/version", _JSON)[0])
+                return _time_of(client._exchange("/version", _NO_QUERY, _JSON)[0])
             except IncompleteRead as error:
                 raise Unreachable(f"{self.who} closed the connection in the middle of an answer") from error
 
@@ -175,56 +198,62 @@ class ApiClient:
             raise Unreachable(f"{self.who} closed the connection in the middle of a watch") from error
 
     def _accepted(
-        self, path: str, query: Mapping[str, str | int], accept: str, *, silent_s: float | None = None
+        self,
+        path: str,
+        query: Mapping[str, str | int],
+        accept: str,
+        sent: _Sent | None = None,
+        *,
+        silent_s: float | None = None,
+        tries: int = TRIES,
     ) -> tuple[BaseHTTPResponse, bytes]:
-        """The first answer with 200, and its body, unless it is a stream, which may pause for `silent_s`."""
-        target = path + (f"?{urlencode(query)}" if query else "")
+        """The first successful answer and its body, unless it is a stream, which may pause for `silent_s`."""
         cut, renewed = 0, False
-        for tries_left in reversed(range(TRIES)):
+        for tries_left in reversed(range(tries)):
             try:
-                response, body = self._exchange(target, accept, silent_s=silent_s)
+                response, body = self._exchange(path, query, accept, sent, silent_s=silent_s)
             except IncompleteRead as error:
                 cut += 1
                 if cut < CUT_TRIES and tries_left:
                     continue
+                times = f" {cut} times" if cut > 1 else ""
                 raise Unreachable(
-                    f"{self.who} closed the connection {cut} times in the middle of an answer: "
+                    f"{self.who} closed the connection{times} in the middle of an answer: "
                     "check the proxies and load balancers on the way"
                 ) from error
-            if response.status == HTTPStatus.OK:
+            if response.status == HTTPStatus.OK or (sent and response.status == HTTPStatus.CREATED):
                 return response, body
             if response.status == HTTPStatus.UNAUTHORIZED and not renewed and self._credentials.renew():
                 renewed = True
                 self.close()  # a client certificate belongs to the connection
-                continue
+                if tries_left:
+                    continue
             again_in = seconds_to_wait(response)
             if again_in is None or not tries_left:
                 raise self._refusal(response, body, path)
             self._pause(again_in)
         raise AssertionError("the last try returns or raises")
 
-    def review(self, path: str, document: bytes, form: type[Body]) -> Body:
-        """The answer to the POST of a review, which stores nothing. Raises as `get`, but does not wait for a
-        busy server."""
-        try:
-            response, body = self._exchange(path, _JSON, document)
-        except IncompleteRead as error:
-            raise Unreachable(f"{self.who} closed the connection in the middle of an answer") from error
-        if response.status == HTTPStatus.UNAUTHORIZED and self._credentials.renew():
-            self.close()
-        if response.status not in (HTTPStatus.OK, HTTPStatus.CREATED):
-            raise self._refusal(response, body, path)
-        return self.decoded(body, form, path)
-
     def _exchange(
-        self, target: str, accept: str, document: bytes | None = None, *, silent_s: float | None = None
+        self,
+        path: str,
+        query: Mapping[str, str | int],
+        accept: str,
+        sent: _Sent | None = None,
+        *,
+        silent_s: float | None = None,
     ) -> tuple[BaseHTTPResponse, bytes]:
-        """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`."""
+        """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`.
+
+        All requests pass here, so no caller can leave out the `dryRun` of a request that is no GET.
+        """
+        method, document = ("GET", None) if sent is None else sent[:2]
+        query = query if sent is None else {**query, "dryRun": "All"}
+        target = path + (f"?{urlencode(query)}" if query else "")
         streams = silent_s is not None
         headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]
-        headers += [] if document is None else [("Content-Type", _JSON)]
+        headers += [] if sent is None else [("Content-Type", sent.media_type)]
         headers += self._credentials.headers()
-        method = "GET" if document is None else "POST"
         # A watch is silent for as long as nothing changes.
         patience_s = silent_s or self.access.request_timeout_s or self._patience_s
         response = None
@@ -261,10 +290,17 @@ class ApiClient:
             message = msgspec.json.decode(body, type=_StatusBody).message
         except (msgspec.DecodeError, UnicodeDecodeError):
             message = body[:200].decode(errors="replace")
-        text = " ".join(message.split()) or response.reason
+        text = " ".join(message.split()) or response.reason or ""
         if response.status == HTTPStatus.FORBIDDEN and self._credentials.are_withheld:
             text = f"{text}; {withheld}"
-        return RequestRefused(f"{self.who} refused {path} ({response.status}): {text}", code=response.status)
+        refused = f"{self.who} refused {path} ({response.status})"
+        return RequestRefused(f"{refused}: {text}", code=response.status, words=text)
+
+
+def _reply(response: BaseHTTPResponse, body: bytes) -> Reply:
+    quoted = _WARNING.findall(response.headers.get("Warning", "").encode("latin-1").decode(errors="replace"))
+    warnings = tuple(re.sub(r"\\(.)", r"\1", each) for each in quoted)
+    return Reply(body, _time_of(response) or int(time.time()) * 1_000_000, warnings)
 
 
 def seconds_to_wait(response: BaseHTTPResponse) -> float | None:

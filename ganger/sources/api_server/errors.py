@@ -32,11 +32,11 @@ class Silent(Unreachable):
 
 
 class RequestRefused(ClusterError):
-    """The API server answered, but not with what was asked for; `code` is the HTTP status."""
+    """The API server answered, but not with what was asked for, with the HTTP status `code` and `words`."""
 
-    def __init__(self, message: str, *, code: int) -> None:
+    def __init__(self, message: str, *, code: int, words: str = "") -> None:
         super().__init__(message)
-        self.code = code
+        self.code, self.words = code, words or message
 
 
 # What can be wrong with a connection to an API server, and what to do about it.

@@ -297,6 +297,8 @@ def _redirected(url: SplitResult, location: str, method: str, status: int) -> Sp
         rule = "a redirect from https to http is not followed"
     elif method != "GET" and status not in _SAME_METHOD:
         rule = f"a {method} does not follow the status {status}"
+    elif method != "GET" and url.query and following.query != url.query:  # it could lose its `dryRun`
+        rule = f"a {method} does not follow a redirect that changes its query"
     else:
         return following
     # The path and the query are left out: those of a login page have secrets.

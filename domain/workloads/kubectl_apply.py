@@ -1,0 +1,142 @@
+"""What `kubectl apply` sends to an API server, and what the answers to its dry run mean.
+
+Source: runs of kubectl with `-v=8` against kube-apiserver 1.34.
+"""
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
+
+from msgspec import DecodeError, json
+
+from ganger.domain.admission.jobs import GENERATED_LABELS
+from ganger.domain.findings.edits import Manifest
+from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.workloads.controllers import kueue
+from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+
+_LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
+_MERGE_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
+    **dict.fromkeys(("containers", "initContainers", "env", "volumes", "imagePullSecrets"), ("name",)),
+    **dict.fromkeys(("resourceClaims", "schedulingGates", "secrets", "webhooks"), ("name",)),
+    "hostAliases": ("ip",),
+    "ownerReferences": ("uid",),
+    "ports": ("containerPort", "port"),
+    "topologySpreadConstraints": ("topologyKey",),
+    "volumeDevices": ("devicePath",),
+    "volumeMounts": ("mountPath",),
+}
+"""The lists that a strategic patch merges, each with the field that names its items."""
+_OF_STORAGE: Final = ("creationTimestamp", "generation", "managedFields", "resourceVersion", "uid")
+_MISSING_RIGHT: Final = re.compile(
+    r'\S+( "[^"]*")? is forbidden: User ".*?" cannot (?P<verb>\w+) resource "(?P<plural>[^"]*)" '
+    r'in API group "(?P<group>[^"]*)" (in the namespace "(?P<namespace>[^"]*)"|at the cluster scope)'
+)
+_ECHOED_PATCH: Final = re.compile(r'^.*?patch: Invalid value: "(?:[^"\\]|\\.)*": ')
+_ECHOED_TEMPLATE: Final = re.compile(r"(?<=spec\.template: Invalid value: ).*?\}(?=: field is immutable)")
+
+
+def with_last_applied(manifest: Manifest) -> Manifest:
+    """Return `manifest` with the annotation that tells the next `kubectl apply` which fields it set."""
+    metadata = manifest["metadata"]
+    if not isinstance(annotations := metadata.get("annotations") or {}, dict):
+        return manifest
+    own = {key: value for key, value in annotations.items() if key != _LAST_APPLIED}
+    plain = {**manifest, "metadata": {**metadata, "annotations": own}}
+    text = json.encode(plain, order="sorted").decode() + "\n"
+    return {**manifest, "metadata": {**metadata, "annotations": {**own, _LAST_APPLIED: text}}}
+
+
+def patch_for(manifest: Manifest, stored: Manifest, *, is_strategic: bool) -> Any:
+    """Return a patch that sets the fields of `manifest`, and removes those that only the last apply set.
+
+    Only built-in kinds take a strategic patch. The other form is a JSON merge patch.
+    """
+    last = None
+    with suppress(DecodeError):  # an object that was not made by `kubectl apply` has no such annotation
+        last = json.decode(Section(stored).at("metadata", "annotations").text(_LAST_APPLIED))
+    return _patch(last, with_last_applied(manifest), "", is_strategic)
+
+
+def _patch(last: Any, new: Any, field: str, is_strategic: bool) -> Any:
+    if isinstance(new, dict):
+        old = last if isinstance(last, dict) else {}
+        patch = dict.fromkeys(old) | {key: _patch(old.get(key), new[key], key, is_strategic) for key in new}
+        is_other_choice = is_strategic and field == "strategy" and new and new != old
+        return {**patch, "$retainKeys": sorted(new)} if is_other_choice else patch
+    if is_strategic and isinstance(last, list) and isinstance(new, list):
+        for key in _MERGE_KEYS.get(field, ()):
+            if all(isinstance(each, dict) and isinstance(each.get(key), str | int) for each in (*last, *new)):
+                old = {each[key]: each for each in last}
+                items = [_patch(old.pop(each[key], None), each, "", is_strategic) for each in new]
+                return [*items, *({key: name, "$patch": "delete"} for name in old)]
+    return new
+
+
+def object_to_judge(written: Manifest, returned: Manifest, *, is_new: bool) -> tuple[Manifest, list[str]]:
+    """Return the object of a dry run as a manifest, without what ties it to that run, and warnings.
+
+    A Node stays as it was `written`, since the server taints it until its kubelet reports. So does a Pod that
+    exists, since a log lacks most of the fields with which it would be compared.
+    """
+    if written["kind"] == NODE.name or (written["kind"] == POD.name and not is_new):
+        return written, []
+    metadata = {key: value for key, value in returned["metadata"].items() if key not in _OF_STORAGE}
+    metadata.get("annotations", {}).pop(_LAST_APPLIED, None)
+    manifest = {key: value for key, value in returned.items() if key != "status"} | {"metadata": metadata}
+    if returned["apiVersion"] == "batch/v1" and returned["spec"].get("manualSelector") is False and is_new:
+        spec = returned["spec"]
+        spec.pop("selector", None)
+        for labelled in (metadata, spec["template"]["metadata"]):
+            labels = labelled.get("labels", {})
+            labelled["labels"] = {key: labels[key] for key in labels if key not in GENERATED_LABELS}
+    manifest |= {"status": written["status"]} if "status" in written else {}
+    if is_new and kueue.is_ignored(manifest):
+        queue = metadata["labels"].pop(QUEUE_LABEL)
+        return manifest, [
+            f"it names the queue {queue}, but no webhook of Kueue stops it, so it is not queued"
+        ]
+    return manifest, []
+
+
+def without_echo(message: str) -> str:
+    """Remove the whole object or Pod template that the server repeats when it refuses a patch."""
+    return _ECHOED_TEMPLATE.sub("{...}", _ECHOED_PATCH.sub("", message))
+
+
+def missing_right(message: str) -> str:
+    """Return a clause that names the right which the user lacks; empty for another refusal, as of a quota."""
+    if (match := _MISSING_RIGHT.match(message)) is None:
+        return ""
+    resource = ".".join(filter(None, match.group("plural", "group")))
+    place = f"in namespace {match['namespace']}" if match["namespace"] else "in the cluster"
+    return f"the dry run needs the right to {match['verb']} {resource} {place}"
+
+
+def unmet_need(message: str, earlier: Sequence[Manifest], *, deletes: bool) -> str:
+    """Return a clause if a real apply may not be refused with `message`, and else an empty text.
+
+    A dry run does not store the `earlier` manifests. With `deletes`, the change also deletes objects.
+    """
+    for each in earlier:
+        kind, name = each["kind"], each["metadata"].get("name")
+        is_missing = name and kind.lower() in message.lower() and re.search(r"(not|was) found", message)
+        if is_missing and re.search(rf'[" ]{re.escape(name)}[" ]', message):
+            return f"it needs {kind} {name}, which a dry run does not create"
+    if "exceeded quota" in message and (deletes or any(each["kind"] == "ResourceQuota" for each in earlier)):
+        return f"a dry run sees the quota as it is before the change: {message}"
+    return ""
+
+
+def definition_of(manifest: Manifest, earlier: Sequence[Manifest]) -> str:
+    """Return the name of the CustomResourceDefinition of `manifest` among the `earlier` ones, if any."""
+    for each in earlier:
+        if each["kind"] == "CustomResourceDefinition":
+            spec: Any = each.get("spec")
+            with suppress(KeyError, TypeError):  # the server may not have checked it
+                served = {f"{spec['group']}/{version['name']}" for version in spec["versions"]}
+                if spec["names"]["kind"] == manifest["kind"] and manifest["apiVersion"] in served:
+                    return str(each["metadata"].get("name"))
+    return ""
