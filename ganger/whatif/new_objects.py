@@ -127,7 +127,8 @@ def _admit_pod(
         claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
         fork.cluster.append([*claims, *made.events], actor=USER)  # the next Pod finds their quota used
         findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
-    doubt = made.doubt or next(unchecked_queues(made.blocked or case_in(fork, ref), pod, is_queued=False), "")
+    after = made.blocked or case_in(fork, ref)
+    doubt = made.doubt or next(unchecked_queues(after, pod, kueue.queue_of(pod), is_queued=False), "")
     return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=made.blocked)
 
 

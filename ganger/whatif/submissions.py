@@ -197,7 +197,7 @@ def submitted(
     if made.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
     findings += (each for each in made.findings if each not in findings)
-    doubts = made.doubt, *doubts_about(case_in(fork, ref), written, is_queued=queue is not None)
+    doubts = made.doubt, *doubts_about(case, case_in(fork, ref), written, is_queued=queue is not None)
     return Submission(
         ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=made.blocked
     )

@@ -41,24 +41,29 @@ def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator
     yield from dict.fromkeys(sentence for spec in specs for sentence in assumptions(case.state, spec))
 
 
-def doubts_about(case: Case, written: Mapping[str, Any] | None, *, is_queued: bool) -> Iterator[str]:
-    """Clauses on what can keep the job from starting, and was not checked."""
+def doubts_about(
+    case: Case, with_pods: Case, written: Mapping[str, Any] | None, *, is_queued: bool
+) -> Iterator[str]:
+    """Yield clauses on what can keep a job from starting, and was not checked. Later it is `with_pods`."""
     if not case.job.parts:
         return
     top = case.job.parts[0]
-    yield from unchecked_queues(case, written or _stored(case), is_queued=is_queued)
+    stored = _stored(case)
+    yield from unchecked_queues(with_pods, written or stored, queue_of(stored), is_queued=is_queued)
     if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
         yield "its PodGroup is made from the Workload of another object, which was not checked"
     yield from top.facts.unchecked if top.facts else ()
     yield from left_to_operator(written or {}, readers_in(case.state))
 
 
-def unchecked_queues(case: Case, written: Mapping[str, Any], *, is_queued: bool) -> Iterator[str]:
-    """Yield a clause for each queue that a job names, and that neither Kueue nor its PodGroup has used."""
-    if (of_kueue := queue_of(_stored(case) or written)) and not is_queued:
+def unchecked_queues(
+    case: Case, written: Mapping[str, Any], of_kueue: str, *, is_queued: bool
+) -> Iterator[str]:
+    """Yield a clause for each queue that a job names, other than that `of_kueue` and that of its PodGroup."""
+    if of_kueue and not is_queued:
         yield f"no ClusterQueue was read, so it is not known whether Kueue admits it to {of_kueue}"
     for one in named_queues(written):
-        if not (of_kueue if one.key == QUEUE_LABEL else one.name in queues_of(case.state, case.job.groups)):
+        if not (of_kueue if one.key == QUEUE_LABEL else one.name in queues_of(case.state, case.job)):
             yield f"it names the queue {one.name} in {one.path}, and that queue was not checked"
 
 

@@ -146,6 +146,29 @@ def test_a_single_pod_passes_the_resource_quota_and_the_queue_of_its_scheduler(s
             "queue small",
             id="the operator may choose Volcano",
         ),
+        pytest.param(
+            kueue(0),
+            thing(
+                "batch/v1",
+                "CronJob",
+                "c",
+                {"schedule": "@daily", "jobTemplate": {"spec": job(1, 1)["spec"]}},
+                labels={QUEUE: "main"},
+            ),
+            "queue main",
+            id="Kueue ignores the label of a CronJob",
+        ),
+        pytest.param(
+            [],
+            job(
+                1,
+                1,
+                of_pods={"annotations": {"scheduling.volcano.sh/queue-name": "a"}},
+                schedulerName="volcano",
+            ),
+            "queue a",
+            id="no Queue was read",
+        ),
         pytest.param([], job(1, 1, of_pods={"labels": {"queue": "root.a"}}), "queue root.a", id="YuniKorn"),
         pytest.param(
             [], single("a", 1, labels={"yunikorn.apache.org/queue": "a"}), "queue a", id="a single Pod"
@@ -261,6 +284,19 @@ def test_the_local_queue_of_the_templates_is_checked(submit, place, labels, loca
         {"name": each, "nominalQuota": "9G"} for each in ("cpu", "memory")
     ]
     assert verdict(submit(cluster_of(*objects), naming_queue(place, labels))) == expected
+
+
+def test_the_remedy_for_a_cron_job_labels_its_jobs(submit):
+    (found,) = submit(cluster_of(*kueue(2)), naming_queue("CronJob", {QUEUE: "other"}))
+    assert any(
+        f'set spec.jobTemplate.metadata.labels.{QUEUE} to "main"' in str(one) for one in found.would_help
+    )
+
+
+def test_a_field_called_metadata_can_have_any_type(submit):
+    manifest = ray_cluster()
+    manifest["spec"]["headGroupSpec"]["metadata"] = "a"
+    assert verdict(submit(cluster_of(), manifest)) == (True, None)
 
 
 def test_the_queue_of_its_pods_does_not_resume_a_job(submit):

@@ -113,6 +113,10 @@ def test_what_an_operator_may_fill_in_gives_no_yes_and_no_no(whatif, changes):
     assert starts(whatif([pytorch_job(manifest("Job", changes))], "-o", "json")) == [("train", None)]
 
 
+def test_a_wrapped_job_may_have_a_generated_name():
+    check_manifest(wrapped(manifest("Job", {"metadata": {"generateName": "a-"}})))
+
+
 def test_a_quantity_outside_of_templates_is_checked():
     job = ray_job(manifest("Job"))
     job["spec"]["rayClusterSpec"]["autoscalerOptions"] = {"resources": {"limits": {"memory": "1GB"}}}

@@ -6,13 +6,12 @@ started only when all the Pods that it needs have passed. So here one group has 
 Sources: Volcano, createOrUpdatePodGroup and buildPodGroupFromPod; KAI, the default plugin of the podgrouper.
 """
 
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.quota.gang_queues import summed
-from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.foreign.kai import KAI_GROUP, Kai
@@ -20,10 +19,16 @@ from ganger.domain.workloads.foreign.volcano import VOLCANO_GROUP, Volcano
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
+from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.kept.required_topologies import KAI_PLACEMENT
 from ganger.domain.workloads.queues.kai import NODE_POOL
-from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
+from ganger.domain.workloads.read_kinds.gang_queues import (
+    KAI_POD_GROUP,
+    KAI_QUEUE,
+    VOLCANO_POD_GROUP,
+    VOLCANO_QUEUE,
+)
 from ganger.domain.workloads.read_kinds.objects import object_of
 
 _FOR_OPERATORS: Final = (
@@ -81,12 +86,17 @@ def in_queue(group: Manifest) -> Manifest:
     )
 
 
-def queues_of(state: State, groups: Iterable[Group]) -> set[str]:
-    """Return the Queues of those `groups` that are PodGroups of Volcano or KAI."""
-    found = (
-        object_of(state, kind, each.key) for each in groups for kind in (VOLCANO_POD_GROUP, KAI_POD_GROUP)
-    )
-    return {Section(each).at("spec").text("queue") or "default" for each in found if each}
+def queues_of(state: State, job: JobView) -> Iterator[str]:
+    """Yield the Queues of Volcano and KAI that were read, and that the Pods of `job` go through."""
+    schedulers = {pod.spec.scheduler for pod in job.pods}
+    for system, of_groups, of_queues in (
+        (Volcano, VOLCANO_POD_GROUP, VOLCANO_QUEUE),
+        (Kai, KAI_POD_GROUP, KAI_QUEUE),
+    ):
+        for group in job.groups if schedulers & system.schedulers else ():
+            if (found := object_of(state, of_groups, group.key)) is not None:
+                name = Section(found).at("spec").text("queue") or "default"
+                yield from [name] if object_of(state, of_queues, name) else ()
 
 
 def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:

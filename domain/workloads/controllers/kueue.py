@@ -60,22 +60,31 @@ def with_queue_labels(
     them. These need the same quota as the whole job, so the job gets their labels here. Only these are
     added to a job that `has_passed` the real webhooks.
     """
-    metadata, labels = new["metadata"], _queue_labels(new)
-    if metadata.get("ownerReferences") or (has_passed and queue_of(new) and not _makes_jobs(new)):
+    metadata, labels = new["metadata"], {} if _makes_jobs(new) else _queue_labels(new)
+    if metadata.get("ownerReferences") or (has_passed and QUEUE_LABEL in labels):
         return None
     has_default = has_default_queue(state, metadata["namespace"]) and not (
         has_passed and is_managed_kind(new)
     )
     if QUEUE_LABEL not in labels and has_default and is_managed_kind(new):
         labels[QUEUE_LABEL] = DEFAULT_QUEUE
-    elif (reader := readers.get(qualified_kind(new))) and (QUEUE_LABEL not in labels or _makes_jobs(new)):
+    elif (reader := readers.get(qualified_kind(new))) and QUEUE_LABEL not in labels:
         paths = () if reader.facts(written).suspended else pod_template_paths(written, readers)
         of_parts = [_labels_on_way(written, path, has_default=has_default) for path in paths]
         if of_parts and all(each == of_parts[0] for each in of_parts):
             labels |= of_parts[0]
     if QUEUE_LABEL in labels and _DEFAULT_CLASS in kueue_reading(state).priorities:
         labels.setdefault(PRIORITY_LABEL, _DEFAULT_CLASS)
-    return None if labels == _queue_labels(new) else _labelled(new, labels)
+    if labels == (own := _queue_labels(new)):
+        return None
+    others = {key: value for key, value in (metadata.get("labels") or {}).items() if key not in own}
+    return {**new, "metadata": {**metadata, "labels": others | labels}}
+
+
+def labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any]:
+    """Return the merge patch that sets `labels` where Kueue reads them."""
+    patch = {"metadata": {"labels": labels}}
+    return {"spec": {"jobTemplate": patch}} if _makes_jobs(job) else patch
 
 
 def is_ignored(new: Mapping[str, Any]) -> bool:
@@ -117,16 +126,19 @@ def _labels_on_way(job: Mapping[str, Any], path: FieldPath, *, has_default: bool
     """Return the labels of the outermost part on `path` that has a queue. Kueue ignores those below it."""
     whole: Any = job
     for part in accumulate(path, getitem, initial=whole):
-        if part is not job and isinstance(part, dict) and QUEUE_LABEL in (labels := _queue_labels(part)):
+        if part is not job and QUEUE_LABEL in (labels := _queue_labels(part)):
             return labels
         if has_default and _makes_jobs(job) and part is job["spec"]["jobTemplate"]:
             return {**_queue_labels(part), QUEUE_LABEL: DEFAULT_QUEUE}
     return {}
 
 
-def _queue_labels(manifest: Mapping[str, Any]) -> dict[str, str]:
-    labels = Section(manifest).at("metadata", "labels")
-    return {key: labels.text(key) for key in (QUEUE_LABEL, PRIORITY_LABEL) if labels.text(key)}
+def _queue_labels(part: Any) -> dict[str, str]:
+    """Return the labels for Kueue. A part of a custom resource can have any type."""
+    for field in ("metadata", "labels"):
+        part = part.get(field) if isinstance(part, Mapping) else None
+    keys = (QUEUE_LABEL, PRIORITY_LABEL) if isinstance(part, Mapping) else ()
+    return {key: str(part[key]) for key in keys if part.get(key)}
 
 
 def gated(pod: Mapping[str, Any]) -> Manifest:

@@ -82,7 +82,7 @@ def is_built_in(manifest: Mapping[str, Any]) -> bool:
 
 def left_to_operator(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
     """Yield a clause for each fault of a template that its operator may mend."""
-    for fault, is_certain in _faults(manifest, readers):
+    for fault, is_certain in () if qualified_kind(manifest) in _BUILT_IN else _faults(manifest, readers):
         if not is_certain:
             yield f"its Pods are refused unless its operator mends this: {fault}"
 
@@ -186,6 +186,7 @@ def _built_in_faults(manifest: Mapping[str, Any]) -> Faults:
         return [faults.not_supported("apiVersion", manifest.get("apiVersion"), [f"{group}{slash}v1"])]
 
     def check(made: Object) -> Faults:
+        made.meta.name = made.meta.name or (made.meta.generate_name and f"{made.meta.generate_name}a")
         made.meta.namespace = made.meta.namespace or DEFAULT_NAMESPACE
         return [*(() if struct is Pod else meta_faults(POD, made.meta)), *faults_in(made)]
 

@@ -13,6 +13,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.objects import Pair, QuotaNode
+from ganger.domain.workloads.controllers.kueue import labels_patch
 from ganger.domain.workloads.jobs.reader import FieldPath
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
@@ -143,7 +144,7 @@ def _resubmitted(
         edits.append(
             ChangeObject(top.declared.name, top.ref.key, partial(_put, ("metadata", "labels", label), value))
         )
-    command = kubectl_patch(top.ref, {"metadata": {"labels": labels}}, group=top.declared.kind.group)
+    command = kubectl_patch(top.ref, labels_patch(top.manifest or {}, labels), group=top.declared.kind.group)
     return Remedy(
         kind=kind, phrase=phrase, edits=tuple(edits), subjects=(top.ref.subject,), commands=(command,)
     )
