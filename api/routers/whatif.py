@@ -15,7 +15,6 @@ from ganger.api.errors import bad_value, wrong_field
 from ganger.api.queries import AT, moment
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, answers, body_of
-from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.history.times.moments import span_of
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any, kind_to_delete
@@ -111,7 +110,7 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
             [NodesLike(each.count, each.like) for each in question.add_nodes], question.cordon, question.drain
         ),
         all_waiting=question.all_waiting,
-        unknown=unknown_jobs(question.apply, readers_in(cluster.state)),
+        unknown=unknown_jobs(question.apply, cluster.state),
     )
 
 

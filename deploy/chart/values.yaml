@@ -20,6 +20,10 @@ store:
 
 retain: 90d # older events are deleted; "" keeps all. A report on last month needs at least 62d.
 
+# Your own kinds of job, as a list of JobKind documents (docs/own-kinds.md). The role gets the right to watch them.
+# With null, those that the log declares stay; with [], they go.
+kinds: null
+
 # How the scheduler decides. docs/schedule.md has the rules.
 policy:
   name: gpu # or kube-scheduler

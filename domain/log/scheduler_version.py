@@ -6,7 +6,7 @@ Two programs with the same rules decide the same, whatever their versions (decis
 import re
 
 VERSION = "0.2.0"
-RULES = 4
+RULES = 5
 """Raise it with each change after which a log of the last release would be decided differently.
 
 2: a preemption takes no Pod for a victim only because another program has given it a DisruptionTarget.
@@ -21,6 +21,7 @@ RULES = 4
    and holds pause. Capacity is kept for a gang that has lost all members. A gang's minimum includes its head,
    and affinity among members is a topology. Namespaces take turns at holding single places.
    A resource is a GPU by the words in its name, and the partitions of AMD are GPUs.
+5: under the policy `gpu`, the declaration of its kind says whether a job will replace its Pods.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

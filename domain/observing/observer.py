@@ -55,6 +55,7 @@ from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
 from ganger.domain.workloads.foreign.kueue import Kueue
 from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.jobs.registry import READER_OF, Readers
 from ganger.domain.workloads.kept.kept_fields import upgrade_to_v1
 from ganger.domain.workloads.kept.kept_objects import (
     KeptCondition,
@@ -131,7 +132,7 @@ def deletion_of(name: ObjectName) -> Observation:
 class Observer:
     """Follows one cluster, from where `journal` ends. `on_seen` is called for each observed object.
 
-    `schedules` gives the scheduler names for which ganger decides.
+    `schedules` gives the scheduler names for which ganger decides, and `readers` the kinds of job.
     """
 
     def __init__(
@@ -141,10 +142,11 @@ class Observer:
         *,
         on_seen: Callable[[ObjectName], None] = lambda _: None,
         schedules: Callable[[], Sequence[str]] = tuple,
+        readers: Callable[[], Readers] = lambda: READER_OF,
     ) -> None:
         journal = Journal() if journal is None else journal
         self._keeps_all = keep == "all"
-        self._on_seen = on_seen
+        self._on_seen, self._readers = on_seen, readers
         self._objects = KnownObjects(journal, self._on_gone)
         self._known = self._objects.known
         self._gangs = ObservedGangs(journal, self._objects, schedules)
@@ -160,8 +162,9 @@ class Observer:
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
         """What `seen` says that was not known, at a time in microseconds."""
         kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
+        reader = None if kind else self._readers().get(f"{seen.kind}.{seen.api_group}")
         if kind is None and declared is None:
-            declared = other_kind(seen.api_group, seen.kind)
+            declared = reader.declared if reader else other_kind(seen.api_group, seen.kind)
         key = ""
         try:
             if seen.change == "DELETED":
@@ -174,10 +177,12 @@ class Observer:
                 key = yield from self._gang(seen, adapter, at)
             elif declared is None:
                 key = yield from self._event(seen, at)
-            if declared is not None:  # it may be a gang, too
-                key = yield from self._only_read.observe(declared, seen.object, seen.version, seen.change)
-                source = None if seen.change == "DELETED" else seen.object
-                yield from self._gangs.put_job(declared.name, key, source)
+            if declared is not None and seen.change == "DELETED":
+                yield from self._only_read.drop(declared, key)
+                yield from self._gangs.put_job(declared.name, key, None, None)
+            elif declared is not None:  # it may be a gang, too
+                key, job = yield from self._only_read.observe(declared, reader, seen.object, seen.version)
+                yield from self._gangs.put_job(declared.name, key, seen.object, job)
         except UNREADABLE as error:
             yield from self.refuse(seen, error)
             if kind is RESOURCE_SLICE:

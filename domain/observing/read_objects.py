@@ -9,10 +9,12 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.checking import check_read_object
 from ganger.domain.observing.event_slots import EventSlots
 from ganger.domain.observing.journal import Journal
+from ganger.domain.workloads.jobs.reader import JobReader
+from ganger.domain.workloads.jobs.summaries import ReadJob, read_job
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.kept.kept_objects import KeptPod, Reference, Source
-from ganger.domain.workloads.kept.observed_manifests import digest_of, indexable, key_in
-from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS
+from ganger.domain.workloads.kept.observed_manifests import digest_of, indexable
+from ganger.domain.workloads.needed_kinds import EVENTS
 from ganger.domain.workloads.read_kinds.keeping import bounded, picked
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, trouble_in
 from ganger.domain.workloads.reporters.kubelet import HOOK
@@ -45,27 +47,23 @@ class ReadObserver:
         """The keys of the objects of a kind that are remembered."""
         if (api_group, kind) in EVENTS:
             yield from self.events
-        elif (declared := DECLARED.get((api_group, kind))) is not None:
-            name = declared.name
+        else:
+            name = f"{kind}.{api_group}".removesuffix(".")
             yield from (key for each, key in self._told if each == name)
 
     def observe(
-        self, declared: ReadKind, source: Source, version: str, change: str
-    ) -> Generator[ObjectObserved | ObjectGone, None, str]:
-        """The events for a `change` of an object; its key. Raises as `picked`."""
-        if change == "DELETED":
-            key = key_in(source)
-            yield from self.drop(declared, key)
-            return key
+        self, declared: ReadKind, reader: JobReader | None, source: Source, version: str
+    ) -> Generator[ObjectObserved | ObjectGone, None, tuple[str, ReadJob | None]]:
+        """Yield the events for an object. Return its key, and what its `reader` says. Raises as `picked`."""
         key, uid, owner, body = picked(declared, source, version)
-        if self._is_told(declared, key, uid, body):
-            return key
-        yield from self._tell(declared, key, uid, body, self._with_owners(key, owner))
-        if owner is None:
-            self._owners.pop(f"{declared.kind.name}/{key}")
-        else:
-            self._owners[f"{declared.kind.name}/{key}"] = owner
-        return key
+        job = None if reader is None else read_job(reader, body)
+        if not self._is_told(declared, key, uid, body := job.body if job else body):
+            yield from self._tell(declared, key, uid, body, self._with_owners(key, owner))
+            if owner is None:
+                self._owners.pop(f"{declared.kind.name}/{key}")
+            else:
+                self._owners[f"{declared.kind.name}/{key}"] = owner
+        return key, job
 
     def put_pod(self, key: str, pod: KeptPod, source: Source) -> Iterator[ObjectObserved | ObjectGone]:
         """The events for the trouble of a Pod."""

@@ -15,6 +15,8 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
+from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.kept.declaration import (
     ADMISSION_GATES,
     MIN_PARALLELISM,
@@ -43,28 +45,14 @@ _OF_PROJECTS: Final = _WITH_COMMON_VALUES | {
     *TOPOLOGY_ANNOTATIONS,
     KAI_PREFERRED,
     KAI_TOPOLOGY_NAME,
-    "alpha.jobset.sigs.k8s.io/exclusive-topology",
-    "alpha.jobset.sigs.k8s.io/node-selector",
     ADMISSION_GATES,
     REPLACED_SLICE,
     SLICE_LAYERS,
-    "batch.kubernetes.io/job-name",
-    "job-name",
-    "jobset.sigs.k8s.io/jobset-controller",
     "kai.scheduler/node-pool",
-    "kubeflow.org/mpi-operator",
-    "kubeflow.org/training-operator",
-    "kubernetes.io/job-controller",
     "kueue.x-k8s.io/multikueue",
     "kueue.x-k8s.io/priority-class",
     "kueue.x-k8s.io/queue-name",
-    "leaderworkerset.sigs.k8s.io/exclusive-topology",
-    "ray.io/cluster",
-    "ray.io/kuberay-operator",
-    "ray.io/originated-from-cr-name",
-    "trainer.kubeflow.org/trainjob-controller",
-    "training.kubeflow.org/job-name",
-    "volcano.sh/job-name",
+    *(key for reader in READERS for key in reader.public_keys),
 }
 """Keys of labels and names of controllers that are the same in every cluster."""
 
@@ -91,7 +79,9 @@ class ReadRedactor(Redactor):
         if isinstance(payload, ObjectGone):
             return {"key": key}
         manifest = msgspec.json.decode(payload.object)
-        redacted = self._kept(manifest, {**declared.kept, "apiVersion": {}, "kind": {}, "metadata": {}})
+        redacted = self._kept(
+            manifest, {**declared.kept, SUMMARY: Value.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}}
+        )
         redacted["metadata"] = {**self._fields(manifest["metadata"]), "name": key.split("/", 1)[-1]}
         if "kind" in manifest:
             version = self._api_version(manifest.get("apiVersion")) or declared.kind.api_version

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Sequence
 from functools import lru_cache
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
     EVENT,
@@ -18,6 +20,7 @@ from ganger.domain.kube.kinds import (
     Kind,
 )
 from ganger.domain.workloads.foreign.registry import ADAPTERS, adapter_for
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.read_kinds.published_policy import LEASE
 from ganger.domain.workloads.registry import READ_KINDS
 
@@ -62,8 +65,9 @@ def is_read(api_group: str, kind: str) -> bool:
 
 
 def is_only_read(api_group: str, kind: str) -> bool:
-    """Whether a kind is declared, and is no gang: where Pods fit is known without it."""
-    return (api_group, kind) in DECLARED and adapter_for(api_group, kind) is None
+    """Whether a kind is no gang, no Event and none of ganger's own: where Pods fit is known without it."""
+    name = api_group, kind
+    return name not in OWN and name not in EVENTS and adapter_for(*name) is None
 
 
 def optional_among(needed: Sequence[Kind]) -> frozenset[str]:
@@ -75,8 +79,8 @@ def optional_among(needed: Sequence[Kind]) -> frozenset[str]:
 
 def listed_as(api_group: str, kind: str) -> str | None:
     """What KindListed calls a kind; None if no answer depends on whether it was listed."""
-    if (declared := DECLARED.get((api_group, kind))) is not None:
-        return declared.name
+    if (api_group, kind) in DECLARED or is_only_read(api_group, kind):
+        return f"{kind}.{api_group}".removesuffix(".")
     own = OWN.get((api_group, kind))
     return kind if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS else None
 
@@ -98,24 +102,25 @@ def turn_of(api_group: str, kind: str) -> int:
     )
 
 
-def needed_kinds(served: Iterable[Kind]) -> list[Kind]:
+def groups_with(declarations: Iterable[JobKind]) -> frozenset[str]:
+    return GROUPS | {each.job_kind.group for each in declarations}
+
+
+def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -> list[Kind]:
     """Those of `served` that an answer needs, in the order to read them: Pods last, since they name others.
 
     The first of `versions` is the one to read.
     """
-    needed = [_preferring_ours(kind) for kind in served if is_read(kind.group, kind.name)]
+    own = {(each.job_kind.group, each.spec.kind): each.spec.versions for each in declarations}
+    needed = [
+        _preferring(own.get(name) or _READ.get(name, ()), kind)
+        for kind in served
+        if is_read(*(name := (kind.group, kind.name))) or (name in own and kind.namespaced)
+    ]
     return sorted(needed, key=lambda kind: turn_of(kind.group, kind.name))
 
 
-def _preferring_ours(kind: Kind) -> Kind:
-    """`kind` with the versions first that ganger was made for, else in the server's order."""
-    ours = [version for version in _READ.get((kind.group, kind.name), ()) if version in kind.versions]
-    versions = tuple(dict.fromkeys([*ours, *kind.versions]))
-    return Kind(
-        name=kind.name,
-        group=kind.group,
-        versions=versions,
-        plural=kind.plural,
-        short=kind.short,
-        namespaced=kind.namespaced,
-    )
+def _preferring(versions: Sequence[str], kind: Kind) -> Kind:
+    """`kind` with those of its versions first that are among `versions`, else in the server's order."""
+    ours = [version for version in versions if version in kind.versions]
+    return replace(kind, versions=tuple(dict.fromkeys([*ours, *kind.versions])))

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_kind import JOB_KIND
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
@@ -56,7 +57,12 @@ _decode: Final = msgspec.json.Decoder(_Owned).decode
 @lru_cache(maxsize=1024)
 def other_kind(group: str, kind: str) -> ReadKind | None:
     """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
-    if "." not in group or not _KIND.fullmatch(kind) or is_confidential(kind):
+    if (
+        "." not in group
+        or not _KIND.fullmatch(kind)
+        or is_confidential(kind)
+        or f"{kind}.{group}" == JOB_KIND.name
+    ):
         return None
     from ganger.domain.workloads.needed_kinds import is_read  # a simulated cluster loads no adapter
 

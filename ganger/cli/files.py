@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from io import BytesIO
 from pathlib import Path
-from typing import Any, BinaryIO, NamedTuple, overload
+from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
 
 from msgspec.structs import replace
 
@@ -18,6 +18,9 @@ from ganger.domain.errors import Refused
 from ganger.domain.workloads.skipped_kinds import CHANGE_PODS, is_skipped
 from ganger.sources.saved.reader import read_saved
 from ganger.store.errors import BadArchive
+
+if TYPE_CHECKING:
+    from ganger.domain.workloads.jobs.job_kind import JobKind
 
 STANDARD_INPUT = "-"
 
@@ -36,11 +39,11 @@ class Manifests(Sequence[dict[str, Any]]):
     """A sequence of manifests that remembers which one was read last, for error messages."""
 
     def __init__(self, documents: Sequence[Document]) -> None:
-        self._documents = documents
+        self.documents = documents
         self._reached: Document | None = None
 
     def __len__(self) -> int:
-        return len(self._documents)
+        return len(self.documents)
 
     @overload
     def __getitem__(self, index: int) -> dict[str, Any]: ...
@@ -49,8 +52,8 @@ class Manifests(Sequence[dict[str, Any]]):
     def __getitem__(self, index: int | slice) -> dict[str, Any] | list[dict[str, Any]]:
         """The manifest, or the manifests, at `index`."""
         if isinstance(index, slice):
-            return [document.value for document in self._documents[index]]
-        self._reached = self._documents[index]
+            return [document.value for document in self.documents[index]]
+        self._reached = self.documents[index]
         return self._reached.value
 
     def __iter__(self) -> Iterator[dict[str, Any]]:
@@ -63,7 +66,7 @@ class Manifests(Sequence[dict[str, Any]]):
 
     def place_of(self, refusal: Refused) -> str:
         """That of the only manifest which `refusal` names, else `place`."""
-        named = [each for each in self._documents if _is_named(each.value, refusal)]
+        named = [each for each in self.documents if _is_named(each.value, refusal)]
         return named[0].place if len(named) == 1 else self.place
 
 
@@ -137,6 +140,14 @@ def _with_pods_for_job(document: Document) -> list[Document]:
     if not manifests:
         note(f"{document.place}: this {document.value['kind']} is suspended or wants no Pods")
     return [replace(document, value=each) for each in manifests]
+
+
+def read_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
+    """The declarations in `paths`. Raises CannotDo if there is no such file, and BadRequest."""
+    from ganger.domain.workloads.own_kinds import read_declarations
+
+    documents = (each for path in paths for each in _documents_in(path, recursive=False))
+    return read_declarations((each.value, each.place) for each in documents)
 
 
 def read_configuration(path: str | PastedText) -> Manifests:

@@ -14,6 +14,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.read_scope import LISTS, summed_up
 from ganger.history.times.moments import Moment as LogMoment
 from ganger.sources.reading.files import Source, Tally, opened_source
@@ -35,9 +36,10 @@ _QUICK = 1 << 20
 
 
 @contextmanager
-def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
+def open_observed(
+    observed: ObservedCluster, declarations: Sequence[JobKind] | None = None
+) -> Iterator[Cluster]:
     """The cluster that `observed` names, as it is there. Notes say what was read."""
-    clock = VirtualClock(0)
     with ExitStack() as opened:
         paths = _paths(observed, opened)
         exported = next(
@@ -45,7 +47,11 @@ def open_observed(observed: ObservedCluster) -> Iterator[Cluster]:
         )
         if exported is not None and len(paths) > 1:
             raise CannotDo(f"{name_of(exported)} is an exported log: give it alone")
-        yield _filled(observed, paths, clock, opened) if exported is None else _imported(paths[0][1], opened)
+        yield (
+            _filled(observed, paths, declarations or (), opened)
+            if exported is None
+            else _imported(paths[0][1], opened)
+        )
 
 
 def _paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Path]]:
@@ -70,18 +76,25 @@ def _imported(path: Path, opened: ExitStack) -> Cluster:
 
 
 def _filled(
-    observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], clock: VirtualClock, opened: ExitStack
+    observed: ObservedCluster,
+    paths: Sequence[tuple[Path, Path]],
+    declarations: Sequence[JobKind],
+    opened: ExitStack,
 ) -> Cluster:
     """A function of its own, so that only the cluster stays in memory."""
     with progress("reading") if _is_slow(observed) else nullcontext(Bar("", None)) as bar, _no_collection():
-        tally = Tally(on_count=bar)
+        tally, clock = Tally(on_count=bar, declarations=declarations), VirtualClock(0)
         sources = sources_of(observed, paths, opened, tally)
         is_log = has_log(sources)
         cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
             gc.enable()  # a log can have any length
         unread = follow(
-            cluster, clock, sources, lambda done: bar(done, None if is_log else tally.read.total())
+            cluster,
+            clock,
+            sources,
+            lambda done: bar(done, None if is_log else tally.read.total()),
+            tally.declarations,
         )
         if len(cluster.state.pods) > SMALL:
             gc.freeze()
@@ -107,7 +120,7 @@ def _no_collection() -> Iterator[None]:
 
 @contextmanager
 def open_compared(
-    first: ObservedCluster, second: ObservedCluster
+    first: ObservedCluster, second: ObservedCluster, declarations: Sequence[JobKind]
 ) -> Iterator[tuple[Cluster, LogMoment, LogMoment]]:
     """A log with the cluster in `first` and what is different in `second`, and the moments of both.
 
@@ -115,12 +128,12 @@ def open_compared(
     """
     clock = VirtualClock(0)
     with _temporary_cluster(clock) as cluster, ExitStack() as files:
-        tallies = Tally(), Tally()
+        tallies = Tally(declarations=declarations), Tally(declarations=declarations)
         sources = [
             _lists(observed, files, tally) for observed, tally in zip((first, second), tallies, strict=True)
         ]
         compared = two_lists(*sources)
-        unread = follow(cluster, clock, [compared.source])
+        unread = follow(cluster, clock, [compared.source], declarations=tallies[1].declarations)
         tell_what_was_read(tallies[0], [], compared.before)
         tell_what_was_read(tallies[1], unread, compared.after, compared.source.lacks)
         yield (

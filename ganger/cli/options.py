@@ -161,6 +161,26 @@ kubeconfig_option: Decorator = click.option(
 )
 
 
+def _read_kinds(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
+    if paths and not context.resilient_parsing:
+        from ganger.cli.files import read_kinds
+
+        context.obj = replace(_settings(context), declarations=read_kinds(paths))
+
+
+kinds_option: Decorator = click.option(
+    "--kinds",
+    type=click.Path(),
+    metavar="FILE",
+    multiple=True,
+    envvar="GANGER_KINDS",
+    show_envvar=True,
+    expose_value=False,
+    callback=_read_kinds,
+    help="Read the kinds of job that the JobKinds in this file declare. Can be repeated.",
+)
+
+
 def observed_options(*names: str, files: str = "--from") -> Decorator:
     """`names`, `--from` (or `files`), `--context` and `--kubeconfig`: ask about a cluster as it is."""
 
@@ -183,6 +203,7 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
             return command(*args, **_in_namespace_of_context(options))
 
         for option in (
+            kinds_option,
             kubeconfig_option,
             context_option,
             click.option(

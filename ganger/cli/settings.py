@@ -2,10 +2,14 @@
 
 from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import click
 
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
+
+if TYPE_CHECKING:
+    from ganger.domain.workloads.jobs.job_kind import JobKind
 
 DEFAULT_STORE = "ganger.db"
 DEFAULT_CLUSTER = "default"
@@ -36,6 +40,8 @@ class Settings:
     store: str
     cluster: str
     observed: ObservedCluster | None = None
+    declarations: "tuple[JobKind, ...] | None" = None
+    """The kinds of job that `--kinds` declares; None if it is not given."""
 
     @property
     def overrides(self) -> Overrides:

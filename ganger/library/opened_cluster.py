@@ -8,9 +8,9 @@ from datetime import timedelta
 from typing import Literal, Self
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import read_configuration, read_manifests
+from ganger.cli.files import read_configuration
 from ganger.cli.settings import Settings
-from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.source.changes import AskedChanges, Simulation, node_changes, read_applied
 from ganger.cli.source.kept_open import KeptSource
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named, read_for
@@ -22,7 +22,6 @@ from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
 from ganger.report.totals import GroupBy, Report, grouping_fault
 from ganger.sources.api_server.opening import is_unknown_word
 from ganger.whatif.deleted_jobs import kind_to_delete
-from ganger.whatif.unknown_kinds import is_kept_whole
 from ganger.whatif.whatif import DEADLINE_S, WhatIf
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.story.items import StoryPage
@@ -139,7 +138,7 @@ class OpenedCluster:
                 namespace=home,
                 config=None if config is None else read_configuration(config),
                 delete=parse_named(deleted, home, kind_to_delete) if deleted else (),
-                apply=read_manifests(applied, also=is_kept_whole) if applied and dry_run == "none" else None,
+                apply=read_applied(self._settings, applied) if applied and dry_run == "none" else None,
                 nodes=node_changes(list(added.values()), list(added), several(cordon), several(drain)),
             )
             if dry_run == "server":
@@ -147,7 +146,7 @@ class OpenedCluster:
                     raise CannotDo(
                         "dry_run: 'server' needs manifests, and context= or kubeconfig= in ganger.open"
                     )
-                changes = changes.after_dry_run(observed, applied)
+                changes = changes.after_dry_run(self._settings, applied)
             return questions.whatif(Simulation(changes, moment_text(at, "at"), _span_text(span), deadline))
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:

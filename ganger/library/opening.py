@@ -6,6 +6,7 @@ from os import PathLike, fspath
 from pathlib import Path
 
 from ganger.cli.errors import CannotDo
+from ganger.cli.files import read_kinds
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.domain.nodes.plugins.installed import load_with
 from ganger.library.arguments import StrPath, quietly
@@ -21,17 +22,20 @@ def open(  # noqa: A001 - as in `gzip.open`
     context: str | None = None,
     kubeconfig: StrPath | None = None,
     namespace: str | None = None,
+    kinds: StrPath | Sequence[StrPath] | None = None,
 ) -> OpenedCluster:
     """Open a cluster for questions. Nothing is written to it, and nothing is printed.
 
     `source` is what `ganger why -f` takes, such as an exported log or a saved cluster, or a list of saved
     files. It can also be the path or the URL of a store, in which `cluster` names one. Without a `source`,
     `context` and `kubeconfig` name a running cluster, as for kubectl. Names are looked for in `namespace`
-    first. Raises GangerError, with the message of the command.
+    first. `kinds` are the files of `--kinds`. Raises GangerError, with the message of the command.
     """
     load_with(plugin_in_packages)
     with quietly():
         settings = _settings(source, cluster, context, kubeconfig)
+        if kinds is not None:
+            settings = replace(settings, declarations=read_kinds(_paths_in(kinds)))
         if (observed := settings.observed) is None:
             return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
         if not observed.files:
@@ -42,13 +46,17 @@ def open(  # noqa: A001 - as in `gzip.open`
         return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
 
 
+def _paths_in(given: StrPath | Sequence[StrPath] | None) -> list[str]:
+    return [fspath(each) for each in ([given] if isinstance(given, str | PathLike) else given or ())]
+
+
 def _settings(
     source: StrPath | Sequence[StrPath] | None,
     cluster: str | None,
     context: str | None,
     kubeconfig: StrPath | None,
 ) -> Settings:
-    places = [fspath(each) for each in ([source] if isinstance(source, str | PathLike) else source or ())]
+    places = _paths_in(source)
     if bool(places) == (context is not None or kubeconfig is not None):
         raise CannotDo("give either a file or a store, or context= or kubeconfig= for a running cluster")
     if "" in places:

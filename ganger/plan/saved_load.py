@@ -6,7 +6,7 @@ A Job without Pods gets those of its template.
 """
 
 import dataclasses
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -16,6 +16,7 @@ from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.readers.batch import pods_at_once
 from ganger.domain.workloads.kept.kept_objects import whole
@@ -31,19 +32,24 @@ _EARLIER_QUEUES: Final = "changes of the queues before the cluster was saved"
 _WITHOUT_PODS: Final = "the wait for nodes of a Job whose Pods are gone: it is part of its run time"
 
 
-def load_of_saved(path: Path) -> Load:
+def load_of_saved(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
     """Raises as `load_of_listed`."""
-    with opened_source(path, str(path), Tally()) as source:
+    with opened_source(path, str(path), tally := Tally(declarations=declarations)) as source:
         if source.kind != "objects":
             raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
-        return load_of_listed(source, str(path))
+        return load_of_listed(source, str(path), tally.declarations)
 
 
-def load_of_listed(source: Source, name: str) -> Load:
+def load_of_listed(source: Source, name: str, declarations: Sequence[JobKind] = ()) -> Load:
     """It begins with the oldest Pod or Job that has ended. Raises CannotPlan if none has, and BadSource."""
     clock, history = VirtualClock(0), _History()
     cluster = ListedCluster(_no_store, "saved", clock=clock)
-    unread = follow(cluster, clock, [dataclasses.replace(source, moments=history.read(source.moments))])
+    unread = follow(
+        cluster,
+        clock,
+        [dataclasses.replace(source, moments=history.read(source.moments))],
+        declarations=declarations,
+    )
     if history.begin == LATEST:
         raise CannotPlan(f"{name} has no Job or Pod that has ended, so it does not tell how long jobs run")
     reading = LoadReading(cluster, State(), None)

@@ -9,8 +9,8 @@ from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import is_only_read
+from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
 from ganger.record.gaps import SHORTEST_US, Gaps
@@ -23,10 +23,8 @@ _NEEDED: Final = (NODE.plural, POD.plural)
 """There is no advice without these. Another kind that cannot be read is not waited for."""
 _JOBS: Final = BatchJobReader.declared.kind.resource
 """There is no binding without these: the first Pod of a wave would pass for the last one."""
-_ABOUT_GANGS: Final = frozenset(
-    each.kind.resource for each in (*(reader.declared for reader in READERS), *GANG_QUEUE_KINDS)
-)
-"""Kinds that are only read, but on which the minimum or the topology of a gang can depend."""
+_ABOUT_GANGS: Final = frozenset(each.kind.resource for each in GANG_QUEUE_KINDS)
+"""Kinds that are only read, but on which, as on jobs, the minimum or the topology of a gang can depend."""
 
 log = logging.getLogger("ganger.recorder")
 
@@ -87,6 +85,6 @@ class RecorderAdvice:
 
 def is_decided_on(scope: Scope) -> bool:
     """Whether advice and decisions depend on the objects of `scope`."""
-    if scope.resource in _ABOUT_GANGS:
+    if scope.resource in _ABOUT_GANGS or is_job_kind(f"{scope.kind}.{scope.api_group}"):
         return True
     return scope.kind != EVENT.name and not is_only_read(scope.api_group, scope.kind)

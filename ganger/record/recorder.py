@@ -16,9 +16,19 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.version_rules import ClusterVersion
-from ganger.domain.log.events import Event, GapCause, KindListed, NotUnderstood, NotWatched, Payload
+from ganger.domain.log.events import (
+    Event,
+    GapCause,
+    KindListed,
+    NotUnderstood,
+    NotWatched,
+    ObjectObserved,
+    Payload,
+)
 from ganger.domain.observing.observer import Observation
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.needed_kinds import DECLARED, is_only_read, listed_as, optional_among
+from ganger.domain.workloads.own_kinds import declaration_events, logged_declarations
 from ganger.domain.workloads.read_scope import SOME_NAMESPACES
 from ganger.record.advising import RecorderAdvice, is_decided_on
 from ganger.record.arrivals import (
@@ -79,6 +89,7 @@ class Recorder:
     """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
 
     The resources that are `left_out` are never asked for. Then `lacks` says all that the record lacks.
+    The kinds of `declarations` are followed too; with None, those that the log declares.
     With `hook`, that has a part in each turn in place of the advice. A wrong clock is then not waited
     for, but raises ClockWrong: another replica may have a right one.
     Raises ClusterError if the Pods cannot be listed, and another GangerError if the log is not for them.
@@ -93,24 +104,23 @@ class Recorder:
         left_out: Container[str] = (),
         lacks: Sequence[str] = (),
         keep: Keep = "scheduling",
+        declarations: Sequence[JobKind] | None = None,
         hook: SchedulerHook | None = None,
         progress: RecorderProgress | None = None,
         clock_check: ClockCheck | None = None,
     ) -> None:
         self.progress = progress or RecorderProgress()
-        self._hook = hook
-        self._cluster = cluster
-        self._now = cluster.clock.now
-        self._collections = collections_of(client, namespaces, left_out)
-        for collection in self._collections:
-            if collection.kind.name == POD.name:
-                _check_allowed(client, collection)
+        self._hook, self._cluster, self._now = hook, cluster, cluster.clock.now
+        declarations = logged_declarations(cluster.state) if declarations is None else declarations
+        discover = partial(collections_of, client, namespaces, left_out, declarations)
+        self._collections = discover()
+        _check_pods_allowed(client, self._collections)
         identity, minor = uid_of_cluster(client), minor_of_cluster(client)
         self._clock_check = clock_check or ClockCheck(cluster, client.server_time)
         self._writer = self._take_over(
             identity, keep, lacks or ([SOME_NAMESPACES] if namespaces else []), minor
         )
-        versions = {Scope.named(name): version for name, version in self._writer.versions().items()}
+        versions = self._declare(declarations)
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
         with self.progress.changing() as figures:
             for scope in versions:
@@ -132,13 +142,12 @@ class Recorder:
         self._sorter = Sorter(hurries_pods=hook is not None)
         self._reflectors = Reflectors(
             client,
-            namespaces,
+            discover,
             self._sorter.put,
             identity=identity,
             now=self._now,
             versions=versions,
             awaited=self._awaited,
-            left_out=left_out,
         )
         self._reflectors.minor = minor
         self._tick_s = TICK_S
@@ -193,6 +202,15 @@ class Recorder:
             return writer(epoch=self._hook.epoch, reconciler=self._hook.reconciler)
         refuse_while_scheduled(self._cluster)
         return writer()
+
+    def _declare(self, declarations: Sequence[JobKind]) -> dict[Scope, str]:
+        """Log `declarations`, and return the versions to go on from. A kind that has changed needs a list."""
+        state, writer = self._cluster.state, self._writer
+        if events := declaration_events(state, declarations, drops_others=True):
+            changed = {each.key for each in events if isinstance(each, ObjectObserved)}
+            outdated = (name for name in writer.versions() if Scope.named(name).resource in changed)
+            writer.write((), dict.fromkeys(outdated, ""), events)
+        return {Scope.named(name): version for name, version in writer.versions().items()}
 
     def _is_outdated(self, scope: Scope) -> bool:
         """Whether a list is needed. A gang of another system may have become a declared kind, too.
@@ -389,16 +407,16 @@ class Recorder:
         self._problems = problems
 
 
-def _check_allowed(client: ApiClient, pods: Collection) -> None:
-    try:
-        newest_version(client, pods)
-    except RequestRefused as error:
-        if error.code != HTTPStatus.FORBIDDEN:
-            raise
-        hint = "; or record one namespace, with -n NAME" if pods.namespace is None else ""
-        raise RequestRefused(
-            f"{client.who} refuses to list Pods: {missing_rule(pods)}{hint}", code=error.code
-        ) from error
+def _check_pods_allowed(client: ApiClient, collections: Sequence[Collection]) -> None:
+    for pods in (each for each in collections if each.kind.name == POD.name):
+        try:
+            newest_version(client, pods)
+        except RequestRefused as error:
+            if error.code != HTTPStatus.FORBIDDEN:
+                raise
+            hint = "; or record one namespace, with -n NAME" if pods.namespace is None else ""
+            text = f"{client.who} refuses to list Pods: {missing_rule(pods)}{hint}"
+            raise RequestRefused(text, code=error.code) from error
 
 
 def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> None:

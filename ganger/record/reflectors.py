@@ -6,7 +6,8 @@ from contextlib import closing
 from threading import Event, Thread
 from typing import Final, NamedTuple
 
-from ganger.domain.workloads.needed_kinds import GROUPS, needed_kinds
+from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.domain.workloads.needed_kinds import groups_with, needed_kinds
 from ganger.record.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
 from ganger.record.reflector import Reflector
 from ganger.sources.api_server.client import ApiClient
@@ -25,12 +26,15 @@ log = logging.getLogger("ganger.recorder")
 
 
 def collections_of(
-    client: ApiClient, namespaces: Sequence[str], left_out: Container[str] = ()
+    client: ApiClient,
+    namespaces: Sequence[str],
+    left_out: Container[str] = (),
+    declarations: Sequence[JobKind] = (),
 ) -> list[Collection]:
     """What there is to follow, in `namespaces` or, without any, everywhere. Raises ClusterError."""
     return [
         Collection(kind, namespace)
-        for kind in needed_kinds(served_kinds(client, GROUPS))
+        for kind in needed_kinds(served_kinds(client, groups_with(declarations)), declarations)
         if kind.resource not in left_out
         for namespace in (namespaces if kind.namespaced and namespaces else [None])
     ]
@@ -51,21 +55,19 @@ class Reflectors:
     def __init__(
         self,
         client: ApiClient,
-        namespaces: Sequence[str],
+        discover: Callable[[], Sequence[Collection]],
         put: Callable[[Arrival], None],
         *,
         identity: str,
         now: Callable[[], int],
         versions: Mapping[Scope, str],
         awaited: frozenset[Scope] = frozenset(),
-        left_out: Container[str] = (),
     ) -> None:
         self.failure: Exception | None = None
         self.minor = 0
         """The minor version that the API server has named last."""
         self._client = client
-        self._namespaces = namespaces
-        self._left_out = left_out
+        self._discover_collections = discover
         self._put = put
         self._identity = identity
         self._now = now
@@ -95,7 +97,7 @@ class Reflectors:
     def _discover(self, every_s: float) -> None:
         while not self._stopped.wait(every_s):
             try:
-                self._follow(collections_of(self._client, self._namespaces, self._left_out))
+                self._follow(self._discover_collections())
                 self.minor = minor_of_cluster(self._client)
             except ClusterError as error:
                 if not self._stopped.is_set():

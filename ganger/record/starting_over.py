@@ -11,6 +11,7 @@ from threading import Event as Flag
 
 from ganger.domain.errors import GangerError
 from ganger.domain.log.events import Keep
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, RETRY_S, Recorder
 from ganger.sources.api_server.client import ApiClient
@@ -41,11 +42,19 @@ class LastingRecorder:
         *,
         namespaces: Sequence[str] = (),
         keep: Keep = "scheduling",
+        declarations: Sequence[JobKind] | None = None,
     ) -> None:
         self.progress = RecorderProgress()
         self._cluster = cluster
         self._client = client
-        self._new = partial(Recorder, cluster, namespaces=namespaces, keep=keep, progress=self.progress)
+        self._new = partial(
+            Recorder,
+            cluster,
+            namespaces=namespaces,
+            keep=keep,
+            declarations=declarations,
+            progress=self.progress,
+        )
         self._stopped = Flag()
         self._recorder = self._new(client)
 

@@ -18,12 +18,13 @@ from ganger.domain.log.events import Keep as Keep
 from ganger.domain.observing.journal import Journal, Journaled
 from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_of
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.record.arrivals import Scope
 from ganger.record.logged_gaps import gaps_by_kind
 from ganger.store.recorder_pages import RecorderPages
 from ganger.worker.cluster import Cluster
 
-OBSERVER_REVISION: Final = 7
+OBSERVER_REVISION: Final = 8
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]
@@ -181,6 +182,7 @@ class RecordWriter:
                 self._keep,
                 on_seen=self._unlisted.discard,
                 schedules=lambda: self._cluster.state.schedules,
+                readers=lambda: readers_in(self._cluster.state),
             )
             self._memory = _Memory(
                 journal, observer, journal.open("versions", str, str), journal.open("revisions", str, int)

@@ -24,6 +24,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.gpu.stuck import newly_stuck
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.record.arrivals import Arrival
 from ganger.record.clock_check import ClockCheck
 from ganger.record.handover import LOOK_S, SchedulerRole
@@ -111,6 +112,7 @@ class Replica:
         role: SchedulerRole,
         *,
         keep: Keep = "scheduling",
+        declarations: Sequence[JobKind] | None = None,
         config: SchedulerConfigured | None = None,
         because: Because | None = None,
         steady: Callable[[], float] = time.monotonic,
@@ -122,6 +124,7 @@ class Replica:
         self.progress = RecorderProgress()
         self.figures = SchedulerFigures(cluster)
         self._reporter = StatusReporter(self.figures, because)
+        self._declarations = declarations
         self._config = config and config.for_scheduler(role.name)
         self._configuring = Configuring(cluster, self._config)
         cluster.is_recording = True
@@ -225,6 +228,7 @@ class Replica:
                 self._cluster,
                 client,
                 keep=self._keep,
+                declarations=self._declarations,
                 hook=term,
                 progress=self.progress,
                 clock_check=self._clock_check,

@@ -26,6 +26,7 @@ from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.own_kinds import declaration_events, declarations_among, is_declaration
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.keeping import only
 from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
@@ -44,7 +45,11 @@ def apply_any(
     """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused.
 
     Jobs of unknown kinds are left out. The API server has checked those whose subjects are `accepted`.
+    JobKinds are logged first, and are not reported as changes.
     """
+    if declared_now := declaration_events(cluster.state, declarations_among(manifests)):
+        cluster.append(declared_now, actor=USER)
+    manifests = [each for each in manifests if not is_declaration(each)]
     numbers, readers = count(), readers_in(cluster.state)
     named = [
         _with_name(cluster.state, each, numbers) for each in manifests if not is_unknown_job(each, readers)

@@ -5,12 +5,11 @@ from itertools import chain
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NAMESPACE, Kind, kind_named, known_kind
+from ganger.domain.kube.kinds import NAMESPACE, Kind, known_kind
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import ObjectGone, Payload
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.lookup.jobs import all_jobs
-from ganger.history.lookup.made_by import is_workload
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import stored_workload
@@ -20,8 +19,8 @@ from ganger.worker.cluster import Cluster
 
 
 def kind_to_delete(word: str) -> Kind:
-    """As `kind_named`, but also a kind of job, which is then called `word`."""
-    return _kind_of_job(word) if is_workload(word) else kind_named(word)
+    """One of ganger's own kinds, or else a kind of job that is called `word`. The cluster may know it."""
+    return known_kind(word) or _kind_of_job(word)
 
 
 def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:

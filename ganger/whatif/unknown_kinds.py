@@ -1,11 +1,13 @@
 """Manifests of kinds that ganger does not know, and that request resources: it cannot tell if they start."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import KINDS
+from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
+from ganger.domain.workloads.own_kinds import is_declaration, readers_for
 from ganger.whatif.applied_gangs import is_gang
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.trial.editing import declared_for
@@ -18,7 +20,7 @@ def is_kept_whole(manifest: dict[str, Any], readers: Readers = READER_OF) -> boo
     return _is_known(manifest, readers) or is_unknown_job(manifest, readers)
 
 
-def is_unknown_job(manifest: dict[str, Any], readers: Readers) -> bool:
+def is_unknown_job(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
     """Whether `manifest` is a custom resource of an unknown kind that has containers or requests resources.
 
     The API group of a custom resource has a dot. So a misspelt built-in kind is none, and is refused.
@@ -32,8 +34,9 @@ def is_unknown_job(manifest: dict[str, Any], readers: Readers) -> bool:
     return _requests_resources({name: part for name, part in manifest.items() if name != "status"})
 
 
-def unknown_jobs(manifests: Iterable[dict[str, Any]], readers: Readers) -> list[SubmittedJob]:
+def unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
     """The answers for the unknown jobs among `manifests`. Raises BadRequest for one without a name."""
+    readers = readers_for(state, manifests)
     return [
         SubmittedJob(
             name=name_in(each),
@@ -50,7 +53,7 @@ def unknown_jobs(manifests: Iterable[dict[str, Any]], readers: Readers) -> list[
 
 
 def _is_known(manifest: dict[str, Any], readers: Readers) -> bool:
-    return declared_for(manifest, readers) is not None or is_gang(manifest)
+    return declared_for(manifest, readers) is not None or is_gang(manifest) or is_declaration(manifest)
 
 
 def _requests_resources(manifest: Mapping[str, Any]) -> bool:

@@ -9,6 +9,13 @@
 {{- if and (eq $object.kind "ServiceAccount") ($.Values.serviceAccount).annotations }}
 {{- $_ := set $object.metadata "annotations" $.Values.serviceAccount.annotations }}
 {{- end }}
+{{- if and (eq $object.kind "ClusterRole") (eq $file "recorder-role.yaml") }}
+{{- range $.Values.kinds }}
+{{- $crd := splitn "." 2 .metadata.name }}
+{{- $rule := dict "apiGroups" (list $crd._1) "resources" (list $crd._0) "verbs" (list "list" "watch") }}
+{{- $_ := set $object "rules" (append $object.rules $rule) }}
+{{- end }}
+{{- end }}
 {{- range ternary (list $object.metadata) $object.subjects (eq $object.kind "ServiceAccount") }}
 {{- $_ := set . "namespace" $.Release.Namespace }}
 {{- end }}

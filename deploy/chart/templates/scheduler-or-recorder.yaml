@@ -2,6 +2,10 @@
 {{- $own := get .Values $mode }}
 {{- $schedules := eq $mode "scheduler" }}
 {{- $config := include "ganger.config" . }}
+{{- $kinds := "" }}
+{{- if kindIs "slice" .Values.kinds }}
+{{- $kinds = dict "apiVersion" "v1" "kind" "List" "items" .Values.kinds | toYaml }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata: {{ include "ganger.metadata" (list . (printf "ganger-%s" $mode)) }}
@@ -18,6 +22,9 @@ spec:
         kubectl.kubernetes.io/default-container: {{ $mode }}
         {{- if $config }}
         checksum/config: {{ sha256sum $config | quote }} # the file is read at the start
+        {{- end }}
+        {{- if $kinds }}
+        checksum/kinds: {{ sha256sum $kinds | quote }}
         {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -48,6 +55,9 @@ spec:
             {{- else if $schedules }}
             - --policy={{ .Values.policy.name }}
             {{- end }}
+            {{- if $kinds }}
+            - --kinds=/etc/ganger/kinds/kinds.yaml
+            {{- end }}
             {{- with .Values.retain }}
             - --retain={{ . }}
             {{- end }}
@@ -67,11 +77,17 @@ spec:
             {{- if $config }}
             - {name: config, mountPath: /etc/ganger/config, readOnly: true}
             {{- end }}
+            {{- if $kinds }}
+            - {name: kinds, mountPath: /etc/ganger/kinds, readOnly: true}
+            {{- end }}
             {{- include "ganger.more" .Values.extraVolumeMounts | indent 12 }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- if $config }}
         - {name: config, configMap: {name: ganger-scheduler}}
+        {{- end }}
+        {{- if $kinds }}
+        - {name: kinds, configMap: {name: ganger-kinds}}
         {{- end }}
         {{- include "ganger.more" .Values.extraVolumes | indent 8 }}
 {{- if $schedules }}
@@ -85,4 +101,12 @@ kind: ConfigMap
 metadata: {{ include "ganger.metadata" (list . "ganger-scheduler") }}
 data:
   scheduler.yaml: | {{- $config | nindent 4 }}
+{{- end }}
+{{- if $kinds }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {{ include "ganger.metadata" (list . "ganger-kinds") }}
+data:
+  kinds.yaml: | {{- $kinds | nindent 4 }}
 {{- end }}

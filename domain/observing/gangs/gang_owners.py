@@ -6,25 +6,22 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.job_indexes import count_indexes
 from ganger.domain.observing.gangs.leaders import Leader, MadeLater, later_in_job, later_in_set
 from ganger.domain.observing.gangs.memberships import namings_of
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_objects import MOST_OWNERS
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preference_in
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, counts_of, pods_wanted
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
-from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.summaries import ReadJob
 from ganger.domain.workloads.kept.kept_objects import (
     Kept,
-    KeptCondition,
     KeptMetadata,
     KeptPod,
-    KeptSchedulingGroup,
     Source,
-    whole,
 )
+from ganger.domain.workloads.kept.observed_manifests import read_as
 from ganger.domain.workloads.kept.required_topologies import Required, required_of_job
 from ganger.domain.workloads.read_kinds.keeping import as_json
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -42,27 +39,19 @@ class Stage(msgspec.Struct, frozen=True, array_like=True, gc=False):
     jobs: str = ""
 
 
-def stages_in(kind: str, metadata: KeptMetadata, source: Source) -> tuple[Stage, ...]:
+def stages_in(job: ReadJob, metadata: KeptMetadata) -> tuple[Stage, ...]:
     """Empty if a job makes all its Pods at once, cannot be in a queue, or is invalid. `why` tells of that."""
-    if not metadata.owner_references and _QUEUE_LABEL not in (metadata.labels or ()):
-        return ()
-    reader, manifest = READER_OF[kind], whole(source)
-    try:
-        facts = reader.facts(manifest)
-        if facts.order is None or facts.order.needs_only_node:
-            return ()
-        roles = reader.reserved(manifest, facts)
-    except ValueError:
+    facts, is_queued = job.facts, metadata.owner_references or _QUEUE_LABEL in (metadata.labels or ())
+    if not is_queued or facts is None or facts.order is None or facts.order.needs_only_node:
         return ()
     return tuple(
         Stage(role.number, f"Job/{metadata.name}-{role.name}" if role.name in facts.order.later else "")
-        for role in roles
+        for role in job.reader.reserved(job.manifest, facts)
     )
 
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
 _SET: Final = LeaderWorkerSetReader.declared.name
-_ENDED: Final = frozenset({"Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"})
 
 
 class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -108,10 +97,7 @@ class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def wants(self, succeeded: int) -> int:
         """How many Pods it wants at once, if at least so many have `succeeded`. Its own count is late."""
-        succeeded = max(succeeded, self.succeeded)
-        if self.completions is None:
-            return 0 if succeeded else self.parallelism
-        return max(0, min(self.parallelism, self.completions - succeeded))
+        return pods_wanted(self.parallelism, self.completions, max(succeeded, self.succeeded))
 
 
 class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -145,9 +131,12 @@ class GangOwners:
         for name in self._owners:
             self._index(name, self._owners[name])
 
-    def put(self, kind: str, key: str, source: Source | None) -> list[Owner]:
+    def put(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> list[Owner]:
         """Say what a job is now, None if it is gone. If that is news, return what it was and what it is."""
-        before, owner = self._owners.get((kind, key)), None if source is None else _owner_in(kind, source)
+        before, owner = (
+            self._owners.get((kind, key)),
+            None if source is None else _owner_in(kind, source, job),
+        )
         if before and owner and before.uid == owner.uid and before.progress and owner.progress:
             owner = replace(owner, progress=owner.progress.after(before.progress))
         if before == owner:
@@ -227,40 +216,8 @@ class GangOwners:
             uid = owner.parent or ""
 
 
-class _TemplateMetadata(Kept):
-    annotations: dict[str, str] | None = None
-    labels: dict[str, str] | None = None
-
-
-class _TemplateSpec(Kept):
-    scheduling_group: KeptSchedulingGroup | None = None
-
-
-class _Template(Kept):
-    metadata: _TemplateMetadata = msgspec.field(default_factory=_TemplateMetadata)
-    spec: _TemplateSpec = msgspec.field(default_factory=_TemplateSpec)
-
-
-class _JobSpec(Kept):
-    completions: _Count | None = None
-    parallelism: _Count = 1
-    suspend: bool = False
-    template: _Template = msgspec.field(default_factory=_Template)
-
-
-class _JobStatus(Kept):
-    conditions: tuple[KeptCondition, ...] = ()
-    failed_indexes: str = ""
-    succeeded: _Count = 0
-
-
 class _AnyJob(Kept, kw_only=True):
     metadata: KeptMetadata
-
-
-class _BatchJob(_AnyJob, kw_only=True):
-    spec: _JobSpec = msgspec.field(default_factory=_JobSpec)
-    status: _JobStatus = msgspec.field(default_factory=_JobStatus)
 
 
 class _Pods(Kept):
@@ -285,24 +242,18 @@ class _Workload(_AnyJob, kw_only=True):
     status: _WorkloadStatus = msgspec.field(default_factory=_WorkloadStatus)
 
 
-_FORMS: Final[dict[str, type[_AnyJob]]] = {
-    BatchJobReader.declared.name: _BatchJob,
-    KUEUE_WORKLOAD.name: _Workload,
-}
-
-
-def _owner_in(kind: str, source: Source) -> Owner | None:
+def _owner_in(kind: str, source: Source, job: ReadJob | None) -> Owner | None:
     """None if it means nothing for a gang, or is invalid. `why` tells of that, and it counts as unknown."""
-    if kind not in READER_OF and kind not in _FORMS:
+    if job is None and kind != KUEUE_WORKLOAD.name:
         return None
     try:
-        job = msgspec.json.decode(as_json(source), type=_FORMS.get(kind, _AnyJob))
+        found = msgspec.json.decode(as_json(source), type=_Workload if job is None else _AnyJob)
     except msgspec.ValidationError:
         return None
-    metadata = job.metadata
+    metadata = found.metadata
     parent = next((each.uid for each in metadata.owner_references or () if each.controller), None)
-    if isinstance(job, _Workload):
-        left_out = _not_admitted(job)
+    if job is None:
+        left_out = _not_admitted(found) if isinstance(found, _Workload) else 0
         return Owner(metadata.uid, parent, (), None, not_admitted=left_out) if left_out else None
     annotations = metadata.annotations or {}
     owner = Owner(
@@ -313,11 +264,10 @@ def _owner_in(kind: str, source: Source) -> Owner | None:
         declines_gang=metadata.declines_gang,
         preference=preference_in(annotations),
     )
-    if isinstance(job, _BatchJob):
-        later = later_in_job(job.spec.template.metadata.annotations or {})
-        return replace(owner, progress=_progress_of(job), later=later)
-    later = later_in_set(as_json(source)) if kind == _SET else None
-    owner = replace(owner, later=later, stages=() if later else stages_in(kind, metadata, source))
+    if isinstance(job.reader, BatchJobReader):
+        return _with_progress(owner, job, metadata)
+    later = later_in_set(job.facts) if kind == _SET and job.facts else None
+    owner = replace(owner, later=later, stages=() if later else stages_in(job, metadata))
     return None if owner == Owner(metadata.uid, None, (), None) else owner
 
 
@@ -327,25 +277,25 @@ def _not_admitted(workload: _Workload) -> int:
     return sum(max(0, asked.get(each.name, 0) - each.count) for each in admitted if each.count is not None)
 
 
-def _progress_of(job: _BatchJob) -> JobProgress:
-    metadata, spec, status = job.metadata, job.spec, job.status
-    ends = [each for each in status.conditions if each.type in _ENDED and each.status == "True"]
-    failed = count_indexes(status.failed_indexes) or 0
-    return JobProgress(
-        gang=_gang_in(spec.template, metadata.namespace),
+def _with_progress(owner: Owner, job: ReadJob, metadata: KeptMetadata) -> Owner | None:
+    if job.facts is None:
+        return None
+    template, counts = job.facts.roles[0].template or {}, counts_of(job.manifest)
+    try:
+        named = {**template["metadata"], "name": "", "namespace": metadata.namespace}
+        pod = read_as({"metadata": named, "spec": template["spec"]}, KeptPod)
+    except ValueError:
+        return None
+    own = pod.spec.scheduling_group
+    foreign = (each.gang for each in namings_of(pod) if not each.owner)
+    progress = JobProgress(
+        gang=f"{metadata.namespace}/{own.pod_group_name}" if own else next(foreign, None),
         created=metadata.creation_timestamp or "",
-        ended=min((each.last_transition_time or "" for each in ends), default=metadata.deletion_timestamp),
-        parallelism=0 if ends or spec.suspend or metadata.deletion_timestamp else spec.parallelism,
-        completions=None if spec.completions is None else spec.completions - failed,
-        succeeded=status.succeeded,
-        failed_indexes=failed,
-        is_followed=(metadata.generation or 1) == 1 and not failed,
+        ended=counts.ended,
+        parallelism=0 if counts.ended is not None or job.facts.suspended else counts.parallelism,
+        completions=counts.completions,
+        succeeded=counts.succeeded,
+        failed_indexes=counts.failed_indexes,
+        is_followed=(metadata.generation or 1) == 1 and not counts.failed_indexes,
     )
-
-
-def _gang_in(template: _Template, namespace: str | None) -> str | None:
-    if (own := template.spec.scheduling_group) is not None:
-        return f"{namespace}/{own.pod_group_name}"
-    labels, annotations = template.metadata.labels, template.metadata.annotations
-    pod = KeptPod(metadata=KeptMetadata(name="", namespace=namespace, labels=labels, annotations=annotations))
-    return next((each.gang for each in namings_of(pod) if not each.owner), None)
+    return replace(owner, progress=progress, later=later_in_job(named.get("annotations") or {}))

@@ -29,6 +29,7 @@ from ganger.domain.state.stored_manifests import (
     REFUSED_BECAUSE,
     preference_term,
 )
+from ganger.domain.workloads.jobs.summaries import ReadJob
 from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, Source
 from ganger.domain.workloads.kept.required_topologies import Required, constraint_of
 from ganger.domain.workloads.read_kinds.keeping import owner_among
@@ -156,11 +157,11 @@ class GangTerms:
         loners = (self._loners[name] for name in sorted(self._loners))
         return [each for each in loners if any(self._owners.required_by(owner_uid_of(each)))]
 
-    def put_job(self, kind: str, key: str, source: Source | None) -> list[str]:
+    def put_job(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> list[str]:
         """Say what an object is now, None if it is gone; return the groups that must be looked at again."""
         groups: set[str] = set()
         shrunk: set[str] = set()
-        for owner in self._owners.put(kind, key, source):
+        for owner in self._owners.put(kind, key, source, job):
             own = self.members.groups_of((owner.parent or "") if owner.not_admitted else owner.uid)
             groups |= own
             if owner.progress is not None:

@@ -13,12 +13,12 @@ from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import canonical
 from ganger.domain.observing.observed_pods import EncodedPod
 from ganger.domain.workloads.foreign.leaderworkerset import LeaderWorkerSet
-from ganger.domain.workloads.jobs.readers.job_set import BY_NODE_SELECTOR, EXCLUSIVE_JOBS, JOB_SET_NAME
-from ganger.domain.workloads.jobs.readers.leader_worker_set import EXCLUSIVE_GROUPS, LEADER_WORKER_SET_NAME
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptMetadata, KeptPod, KeptPodSpec
-
-LEADER_ANNOTATIONS: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
-"""Those that `later_in_job` reads."""
+from ganger.domain.workloads.jobs.reader import JobFacts
+from ganger.domain.workloads.jobs.readers.batch import BY_NODE_SELECTOR, EXCLUSIVE_JOBS
+from ganger.domain.workloads.jobs.readers.job_set import JOB_SET_NAME
+from ganger.domain.workloads.jobs.readers.leader_worker_set import LEADER_WORKER_SET_NAME
+from ganger.domain.workloads.kept.kept_objects import KeptMetadata, KeptPod, KeptPodSpec
+from ganger.domain.workloads.kept.observed_manifests import read_as
 
 _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 _WORKER_INDEX: Final = "leaderworkerset.sigs.k8s.io/worker-index"
@@ -54,41 +54,14 @@ def later_in_job(annotations: Mapping[str, str]) -> MadeLater | None:
     return MadeLater(key) if key and BY_NODE_SELECTOR not in annotations else None
 
 
-class _Template(Kept):
-    spec: KeptPodSpec = msgspec.field(default_factory=KeptPodSpec)
-
-
-class _Templates(Kept):
-    leader_template: _Template | None = None
-    worker_template: _Template = msgspec.field(default_factory=_Template)
-
-
-class _SetSpec(Kept):
-    leader_worker_template: _Templates = msgspec.field(default_factory=_Templates)
-    startup_policy: str = ""
-
-
-class _SetMetadata(Kept):
-    annotations: dict[str, str] | None = None
-
-
-class _Set(Kept, kw_only=True):
-    metadata: _SetMetadata
-    spec: _SetSpec = msgspec.field(default_factory=_SetSpec)
-
-
-def later_in_set(source: bytes | msgspec.Raw) -> MadeLater | None:
+def later_in_set(facts: JobFacts) -> MadeLater | None:
     """Of a LeaderWorkerSet. None if its workers are made at once, or if their template is that of no Pod."""
+    if facts.order is None:
+        return None
     try:
-        found = msgspec.json.decode(source, type=_Set)
-        key, templates = (
-            (found.metadata.annotations or {}).get(EXCLUSIVE_GROUPS),
-            found.spec.leader_worker_template,
-        )
-        if not key and found.spec.startup_policy != "LeaderReady":
-            return None
-        is_alike = templates.leader_template in (None, templates.worker_template)
-        return MadeLater(key or "", "" if is_alike else _as_created(templates.worker_template.spec))
+        leader, worker = (read_as((role.template or {})["spec"], KeptPodSpec) for role in facts.roles)
+        domains = facts.roles[-1].domains
+        return MadeLater(domains.topology if domains else "", "" if leader == worker else _as_created(worker))
     except (GangerError, ValueError):
         return None
 

@@ -40,6 +40,7 @@ from ganger.domain.workloads.foreign.adapter import ForeignGang
 from ganger.domain.workloads.foreign.groups import MadeGroup, groups_of
 from ganger.domain.workloads.foreign.labelled import Labelled
 from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.jobs.summaries import ReadJob
 from ganger.domain.workloads.kept.kept_objects import (
     KeptMetadata,
     KeptPod,
@@ -249,9 +250,9 @@ class ObservedGangs:
                 yield from self._set_priority(group, known.priority)
             yield from self._follow_terms(self._terms.members.move(key, group))
 
-    def put_job(self, kind: str, key: str, source: Source | None) -> Iterator[Payload]:
+    def put_job(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> Iterator[Payload]:
         """Events for what a job changes for the gangs of its Pods."""
-        yield from self._follow_terms(self._terms.put_job(kind, key, source))
+        yield from self._follow_terms(self._terms.put_job(kind, key, source, job))
         for pod in self._terms.loners_below(kind, key):
             name = pod.metadata.key
             yield from self.group_of(pod, name)

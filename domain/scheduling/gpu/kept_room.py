@@ -162,7 +162,7 @@ def _gangs(state: State) -> Iterator[_Expecting]:
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
             if pod.group is not None and pod.key not in state.gpu.setbacks.stuck:
-                vacancy = vacancy_of(pod, state.shape_of(pod), node, absence.at)
+                vacancy = vacancy_of(state, pod, state.shape_of(pod), node, absence.at)
                 by_name.setdefault(state.entity_name(pod), []).append(vacancy)
     roots = ((name, state.group_of(name)) for name in sorted(by_name) if by_name[name])
     for name, root in sorted(roots, key=lambda each: 0 if each[1] is None else each[1].arrival):

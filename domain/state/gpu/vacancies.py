@@ -20,7 +20,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import final_controller_of, owner_of, will_replace
+from ganger.domain.state.wanted_pods import controller_of, owner_of, will_replace
 
 
 class _BoundMember(NamedTuple):
@@ -49,7 +49,7 @@ def reduce_noting_vacancies(
         if service and was and not now:
             is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
             if is_ours and not _is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
-                services.replica_lost(state, service, vacancy_of(was.pod, was.shape, was.node, at), at)
+                services.replica_lost(state, service, vacancy_of(state, was.pod, was.shape, was.node, at), at)
         elif now and not was:
             services.replica_bound(state, str(now.pod.service), now.pod, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
@@ -99,12 +99,14 @@ def _reduce_for_gangs(
         found = _after_failed_binding(state, name, found, was, at)
     elif now is None or isinstance(payload, ev.PodStuck):
         assert was is not None
-        found = _after_leaving(found, group, pod or was.pod, was, at)
+        found = _after_leaving(state, found, group, pod or was.pod, was, at)
     elif was is None:
         found = _after_joining(state, found, group, now, at)
     elif now.is_leaving and not was.is_leaving and not _is_victim(now.pod):
         # Its successor can be bound before it has ended.
-        found = replace(found, expected=(*found.expected, vacancy_of(now.pod, now.shape, now.node, None)))
+        found = replace(
+            found, expected=(*found.expected, vacancy_of(state, now.pod, now.shape, now.node, None))
+        )
     elif not isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
         return
     if now is None and not state.members_of(group).bound:
@@ -174,11 +176,12 @@ def _is_victim(pod: Pod) -> bool:
     return pod.disruption is not None and pod.disruption.reason == PREEMPTED
 
 
-def vacancy_of(member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
-    shape, controller = _without_pod_rules(shape), final_controller_of(member)
+def vacancy_of(state: State, member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
+    """The Job of an operator's job is no controller here, since the operator makes a deleted Job again."""
+    shape, owner = _without_pod_rules(shape), owner_of(state.read_objects, member)
+    controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
-    is_victim, owner = _is_victim(member), owner_of(member)
-    return Vacancy(group, member.key, node, shape, since, controller, priority, is_victim, owner)
+    return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member), owner)
 
 
 def _without_pod_rules(shape: PodShape) -> PodShape:
@@ -192,10 +195,12 @@ def _after_failed_binding(state: State, name: str, found: Vacancies, was: _Bound
         return _NO_VACANCIES
     # A repeated refusal keeps the capacity no longer than the first.
     since = at if found.short_us is None else found.short_us
-    return replace(found, expected=(*found.expected, vacancy_of(was.pod, was.shape, was.node, since)))
+    return replace(found, expected=(*found.expected, vacancy_of(state, was.pod, was.shape, was.node, since)))
 
 
-def _after_leaving(found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int) -> Vacancies:
+def _after_leaving(
+    state: State, found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
+) -> Vacancies:
     """`found` after `pod` has ended, is gone or is stuck."""
     if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
         expected = (
@@ -207,7 +212,7 @@ def _after_leaving(found: Vacancies, group: str, pod: Pod, was: _BoundMember, at
         return replace(found, expected=tuple(expected))
     if pod.phase == "Succeeded":
         return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) + Counter([group])))
-    return replace(found, expected=(*found.expected, vacancy_of(pod, was.shape, was.node, at)))
+    return replace(found, expected=(*found.expected, vacancy_of(state, pod, was.shape, was.node, at)))
 
 
 def _after_joining(state: State, found: Vacancies, group: str, member: _BoundMember, at: int) -> Vacancies:

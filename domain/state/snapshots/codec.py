@@ -24,14 +24,15 @@ from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, Spec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import Specs
 
-FORMAT = 17
+FORMAT = 18
 """The version of the encoded form. Snapshots with another version are not used."""
 
 LAYOUT_DIGEST = "441542f5106dc908"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
-READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, FORMAT)
-"""The versions in which a window of a log may begin. Version 16 has no setbacks and no turns.
+READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
+"""The versions in which a window of a log may begin. Version 17 names the owner of a vacancy without its
+kind. Version 16 also has no setbacks and no turns.
 Version 15 also knows no services of Pods.
 It also has no waits by the cluster's times.
 It also has no holds, and no deadlines of Pods.

@@ -47,7 +47,9 @@ _Word = Annotated[str, msgspec.Meta(pattern=rf"^{_DNS_LABEL}\Z")]
 _LabelKey = Annotated[str, msgspec.Meta(pattern=r"^(?:[-a-z0-9.]{1,253}/)?[-\w.]{1,63}\Z")]
 
 
-class _Part(msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True):
+class _Part(
+    msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True, omit_defaults=True
+):
     pass
 
 

@@ -198,7 +198,7 @@ class JobReader(ABC):
     """The values of `managedBy` that name its usual controller."""
 
     public_labels: tuple[str, ...] = ()
-    """Further labels that its controller sets. Redaction keeps their keys, which are the same everywhere."""
+    """Further labels that its controller sets on Pods, and that answers rely on."""
 
     is_service: bool = False
     """Whether it keeps its Pods for as long as it exists, and so may have had others before."""
@@ -251,6 +251,11 @@ class JobReader(ABC):
     @abstractmethod
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Raises ValueError, with field and rule, if the object is not what its kind says."""
+
+    @property
+    def public_keys(self) -> tuple[str, ...]:
+        """The keys of labels and annotations, and the names of controllers, that redaction keeps."""
+        return (self.name_label, *self.public_labels, *self.managers, *self.declared.annotations)
 
     def operator(self, manifest: Mapping[str, Any] | None) -> Operator | None:
         """Return how its operator is named; None for a kind of Kubernetes, or if that is unknown."""

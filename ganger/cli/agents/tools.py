@@ -18,8 +18,8 @@ from ganger.cli.agents.source import OpenQuestion, ServedSource
 from ganger.cli.agents.views import history_step, pending_job, queue_view, whatif_view, why_view
 from ganger.cli.console import out_of_date
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import PastedText, read_manifests
-from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.files import PastedText
+from ganger.cli.source.changes import AskedChanges, Simulation, node_changes, read_applied
 from ganger.cli.source.choose import Questions
 from ganger.cli.source.job_names import hint_of_others, naming, nearest
 from ganger.cli.targets import AskedName, AskedPeriod, parse_named, split_name
@@ -28,7 +28,6 @@ from ganger.report.summary import summary_of
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.tables.unsafe_characters import escaped
 from ganger.whatif.deleted_jobs import kind_to_delete
-from ganger.whatif.unknown_kinds import is_kept_whole
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.quota.tree import part_of
 from ganger.why.waiting.overview_items import UnstartedJob
@@ -265,7 +264,7 @@ class Tools:
         with self._source.asked() as asked:
             target, about = self._target(name or "", namespace), None
             pasted = (
-                read_manifests([PastedText("manifests", manifests)], also=is_kept_whole)
+                read_applied(self._source.settings, [PastedText("manifests", manifests)])
                 if manifests
                 else None
             )

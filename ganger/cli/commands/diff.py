@@ -31,6 +31,7 @@ from ganger.domain.describing.difference import StateDifference
 @options.server_option
 @options.context_option
 @options.kubeconfig_option
+@options.kinds_option
 @pass_settings
 def command(
     settings: Settings,
@@ -52,7 +53,7 @@ def command(
     asked = ObservedCluster(context=context, kubeconfig=kubeconfig, overrides=settings.overrides)
     running = settings.observed if asked == ObservedCluster() else asked
     if isinstance(since, Path):
-        found = _between_lists(since, until, running, server=server)
+        found = _between_lists(since, until, running, settings, server=server)
     elif isinstance(until, Path) or running is not None:
         raise click.UsageError("a running cluster or a file has no past: --from must be a file, too")
     else:
@@ -65,7 +66,12 @@ def command(
 
 
 def _between_lists(
-    since: Path, until: str | Path | None, running: ObservedCluster | None, *, server: str | None
+    since: Path,
+    until: str | Path | None,
+    running: ObservedCluster | None,
+    settings: Settings,
+    *,
+    server: str | None,
 ) -> StateDifference:
     """The differences between a file and another one, or a running cluster."""
     if server is not None:
@@ -77,7 +83,11 @@ def _between_lists(
     from ganger.cli.observing import open_compared
     from ganger.history.diff import compare
 
-    with open_compared(ObservedCluster((since,)), running) as (cluster, first, second):
+    with open_compared(ObservedCluster((since,)), running, settings.declarations or ()) as (
+        cluster,
+        first,
+        second,
+    ):
         return compare(cluster, first, second)
 
 

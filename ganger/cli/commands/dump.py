@@ -34,6 +34,7 @@ from ganger.cli.settings import Settings, pass_settings
 )
 @options.context_option
 @options.kubeconfig_option
+@options.kinds_option
 @pass_settings
 def command(
     settings: Settings,
@@ -56,7 +57,7 @@ def command(
     from ganger.sources.reading.files import Tally
     from ganger.store.files.compression import open_archive
 
-    tally = Tally()
+    tally = Tally(declarations=settings.declarations or ())
     with open_cluster(
         context,
         kubeconfig,
@@ -68,11 +69,11 @@ def command(
     ) as source:
         if output is None or str(output) == "-":
             with TemporaryFile() as whole:
-                saved, lacks = write_dump(source, whole)
+                saved, lacks = write_dump(source, whole, tally.declarations)
                 whole.seek(0)
                 shutil.copyfileobj(whole, sys.stdout.buffer)
         else:
             with whole_or_not_at_all(output, private=True) as part, open_archive(part, "w") as file:
-                saved, lacks = write_dump(source, file)
+                saved, lacks = write_dump(source, file, tally.declarations)
     for sentence in (f"saved {counted(saved) or 'no objects'}", *tally.notes, *summed_up(lacks)):
         note(sentence)

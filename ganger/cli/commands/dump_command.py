@@ -11,12 +11,12 @@ from ganger.cli.console import note
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.flags import flags_of
 from ganger.domain.kube.kinds import Kind
-from ganger.sources.api_server.overrides import Overrides
 
 
 @click.command()
 @options.context_option
 @options.kubeconfig_option
+@options.kinds_option
 @pass_settings
 def command(settings: Settings, context: str | None, kubeconfig: Path | None) -> None:
     """Print the kubectl command that saves all that an answer needs.
@@ -26,18 +26,20 @@ def command(settings: Settings, context: str | None, kubeconfig: Path | None) ->
     """
     where = [] if kubeconfig is None else ["--kubeconfig", str(kubeconfig)]
     where += [] if context is None else ["--context", context]
-    kinds = ",".join(kind.resource for kind in _kinds(context, kubeconfig, settings.overrides))
+    kinds = ",".join(kind.resource for kind in _kinds(context, kubeconfig, settings))
     print(shlex.join(["kubectl", *where, "get", kinds, "-A", "-o", "json"]) + flags_of(settings.overrides))
 
 
-def _kinds(context: str | None, kubeconfig: Path | None, overrides: Overrides) -> Sequence[Kind]:
+def _kinds(context: str | None, kubeconfig: Path | None, settings: Settings) -> Sequence[Kind]:
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
     from ganger.domain.workloads.needed_kinds import EVERYWHERE
     from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
     from ganger.sources.api_server.opening import find_access, kinds_to_read
 
     try:
-        return kinds_to_read(find_access(context, kubeconfig, overrides=overrides))
+        return kinds_to_read(
+            find_access(context, kubeconfig, overrides=settings.overrides), settings.declarations or ()
+        )
     except (NoKubeconfig, Unreachable) as error:
         note(str(error))
         note("The command has the kinds that every cluster serves: no PodGroups, other gangs or devices.")

@@ -31,6 +31,7 @@ KEEPS_ALL = (
 
 
 _OPTIONS = (
+    options.kinds_option,
     click.option(
         "--keep",
         type=click.Choice(["scheduling", "all"]),

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
+from ganger.cli import options
 from ganger.cli.archives import check_empty, first_line_of, import_exported
 from ganger.cli.console import note, progress
 from ganger.cli.errors import CannotDo
@@ -112,6 +113,7 @@ def export(
 
 @command.command("import")
 @click.argument("files", type=FILE, nargs=-1, required=True, metavar="FILE...")
+@options.kinds_option
 @pass_settings
 def import_(settings: Settings, files: Sequence[Path]) -> None:
     """Read FILE, or - for standard input, into an empty cluster.
@@ -186,13 +188,13 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
     from ganger.worker.clocks import VirtualClock
 
     check_empty(settings)
-    tally, clock = Tally(), VirtualClock(0)
+    tally, clock = Tally(declarations=settings.declarations or ()), VirtualClock(0)
     with ExitStack() as opened_files, whole_cluster_or_none(settings, clock) as cluster:
         sources = [
             opened_files.enter_context(opened_source(path, name_of(file), tally))
             for file, path in paths.items()
         ]
-        unread = follow(cluster, clock, sources)
+        unread = follow(cluster, clock, sources, declarations=tally.declarations)
         missing, head = missing_in(cluster), cluster.log.head()
     tell_what_was_read(tally, unread, clock.now(), missing, log=has_log(sources), of=cluster.state.observed)
     return head

@@ -140,6 +140,7 @@ class _GoalText(click.ParamType):
 @options.output_option("json")
 @options.context_option
 @options.kubeconfig_option
+@options.kinds_option
 @pass_settings
 def command(
     settings: Settings,
@@ -332,14 +333,14 @@ def _load(
     from ganger.store.errors import StoreMissing
 
     if trace is not None:
-        load, notes = load_of_file(trace)
+        load, notes = load_of_file(trace, settings.declarations or ())
         load = with_nodes(load)
         for each in notes:
             note(each)
         return load, None
     with ExitStack() as stack:
         if settings.observed is not None:
-            return with_nodes(_load_of_running(settings.observed, stack)), None
+            return with_nodes(_load_of_running(settings.observed, settings, stack)), None
         try:
             cluster = stack.enter_context(open_for_reading(settings))
         except StoreMissing:
@@ -354,14 +355,14 @@ def _load(
         return with_nodes(load_of_store(cluster, first, last)), config_of_store(cluster.state)
 
 
-def _load_of_running(observed: ObservedCluster, opened: ExitStack) -> "Load":
+def _load_of_running(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
     from ganger.cli.observing import sources_of
     from ganger.domain.workloads.read_scope import summed_up
     from ganger.plan.saved_load import load_of_listed
     from ganger.sources.reading.files import Tally
 
-    (source,) = sources_of(observed, (), opened, tally := Tally())
-    load = load_of_listed(source, "the cluster")
+    (source,) = sources_of(observed, (), opened, tally := Tally(declarations=settings.declarations or ()))
+    load = load_of_listed(source, "the cluster", tally.declarations)
     for sentence in (*tally.notes, *summed_up(source.lacks)):
         note(sentence)
     return load

@@ -31,6 +31,8 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "LastingRecorder":
         from ganger.record.starting_over import LastingRecorder
 
-        return LastingRecorder(cluster, client, namespaces=namespaces, keep=keep)
+        return LastingRecorder(
+            cluster, client, namespaces=namespaces, keep=keep, declarations=settings.declarations
+        )
 
     follow_cluster(settings, lambda _: "recording", begin, **given)

@@ -60,7 +60,15 @@ def command(
         from ganger.why.checks.runner import because
 
         role = SchedulerRole(name, preempt_others)
-        return Replica(cluster, client, role, keep=keep, config=config, because=because)
+        return Replica(
+            cluster,
+            client,
+            role,
+            keep=keep,
+            declarations=settings.declarations,
+            config=config,
+            because=because,
+        )
 
     def doing(cluster: "Cluster") -> str:
         return (

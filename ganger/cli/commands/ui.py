@@ -3,7 +3,7 @@
 import logging
 import time
 import webbrowser
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
@@ -22,6 +22,7 @@ from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, pass
 from ganger.cli.stop_signals import Ending, unwinding
 
 if TYPE_CHECKING:
+    from ganger.domain.workloads.jobs.job_kind import JobKind
     from ganger.record.recorder import Recorder
 
 
@@ -60,9 +61,14 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         run: Callable[[], object]
         if observed is None:
             recorder, run = None, partial(serve, settings.store, settings.cluster, endpoint, worker=False)
-        elif observed.files or (followed := _followed(observed, namespaces, opened)) is None:
+        elif (
+            observed.files
+            or (followed := _followed(observed, namespaces, settings.declarations or (), opened)) is None
+        ):
             recorder, once = None, replace(observed, namespace=next(iter(namespaces), None))
-            run = partial(serve_saved, opened.enter_context(open_observed(once)), endpoint)
+            run = partial(
+                serve_saved, opened.enter_context(open_observed(once, settings.declarations)), endpoint
+            )
             if not observed.files:
                 note("the Pods cannot be watched, so the page stays at this moment")
         else:
@@ -97,7 +103,10 @@ def _check_store(settings: Settings) -> None:
 
 
 def _followed(
-    observed: ObservedCluster, namespaces: tuple[str, ...], opened: ExitStack
+    observed: ObservedCluster,
+    namespaces: tuple[str, ...],
+    declarations: "Sequence[JobKind]",
+    opened: ExitStack,
 ) -> "tuple[str, Recorder, str] | None":
     """A store in a folder that goes with `opened`, its recorder, which does not run yet, and the context.
 
@@ -112,13 +121,18 @@ def _followed(
 
     access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     client = opened.enter_context(closing(ApiClient(access)))
-    if (rights := watch_rights(client, namespaces, access.namespace)) is None:
+    if (rights := watch_rights(client, namespaces, access.namespace, declarations)) is None:
         return None
     store = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "followed.db")
     cluster = opened.enter_context(open_for_writing(Settings(str(store), DEFAULT_CLUSTER), durable=False))
     opened.enter_context(notes_from("ganger.recorder"))
     recorder = Recorder(
-        cluster, client, namespaces=rights.namespaces, left_out=rights.forbidden, lacks=rights.lacks
+        cluster,
+        client,
+        namespaces=rights.namespaces,
+        left_out=rights.forbidden,
+        lacks=rights.lacks,
+        declarations=declarations,
     )
     for sentence in (f"following {client.who}", *summed_up(rights.lacks)):
         note(sentence)

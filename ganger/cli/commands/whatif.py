@@ -8,13 +8,12 @@ from ganger.cli.commands.delete import target_in
 from ganger.cli.console import current_screen, note, out_of_date, print_json, print_text
 from ganger.cli.files import Manifests, naming_the_place, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.changes import AskedChanges, Simulation, node_changes
+from ganger.cli.source.changes import AskedChanges, Simulation, node_changes, read_applied
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named
 from ganger.history.times.moments import span_of
 from ganger.whatif.deleted_jobs import kind_to_delete
 from ganger.whatif.start_gate import all_start, without_guesses
-from ganger.whatif.unknown_kinds import is_kept_whole
 from ganger.whatif.whatif import DEADLINE_S
 
 
@@ -121,14 +120,14 @@ def command(
         namespace=namespace,
         config=None if config is None else read_configuration(config),
         delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
-        apply=_applied(files, recursive=recursive) if files and dry_run == "none" else None,
+        apply=_applied(settings, files, recursive=recursive) if files and dry_run == "none" else None,
     )
     if dry_run == "server":
         if server is not None or settings.observed is None or settings.observed.files or not files:
             raise click.UsageError(
                 "--dry-run=server needs -f, and a running cluster: --context or --kubeconfig"
             )
-        changes = changes.after_dry_run(settings.observed, files, recursive=recursive)
+        changes = changes.after_dry_run(settings, files, recursive=recursive)
     with open_questions(settings, server, writable=save is not None) as questions:
         found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
     if require_start:
@@ -153,7 +152,7 @@ def command(
     return 0 if found.same else 1
 
 
-def _applied(files: tuple[str, ...], *, recursive: bool) -> Manifests:
+def _applied(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:
     """The manifests of `-f`. For `why`, that flag names the cluster, so users give a dump here by mistake."""
     context = click.get_current_context()
     named = (
@@ -166,7 +165,7 @@ def _applied(files: tuple[str, ...], *, recursive: bool) -> Manifests:
         for name in names
     )
     hint = "" if has_source else "but -f applies it as a change to another one. To ask about it, use --from"
-    return read_manifests(files, recursive=recursive, also=is_kept_whole, if_saved_cluster=hint)
+    return read_applied(settings, files, recursive=recursive, if_saved_cluster=hint)
 
 
 def _targets(

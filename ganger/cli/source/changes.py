@@ -1,8 +1,9 @@
 """What a user asks `whatif` to simulate."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, NamedTuple
 
 from msgspec import structs
@@ -10,13 +11,16 @@ from msgspec import structs
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import Manifests, PastedText, naming_the_place, read_manifests
 from ganger.cli.named_objects import existing
-from ganger.cli.settings import ObservedCluster
+from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.targets import NamedObject
 from ganger.domain.admission.documents import Document
 from ganger.domain.errors import Refused
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import KINDS, known_kind
-from ganger.domain.workloads.jobs.registry import Readers
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
+from ganger.domain.workloads.jobs.registry import readers_with
+from ganger.domain.workloads.own_kinds import as_manifest, is_declaration
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any
 from ganger.whatif.node_changes import NodeChanges, NodesLike
@@ -40,7 +44,7 @@ class AskedChanges:
     dry_run: DryRun = NOT_ASKED
 
     def after_dry_run(
-        self, cluster: ObservedCluster, paths: Sequence[str | PastedText], *, recursive: bool = False
+        self, settings: Settings, paths: Sequence[str | PastedText], *, recursive: bool = False
     ) -> "AskedChanges":
         """Add the manifests in `paths` as the API server returns them. Raises CannotDo if it refuses one."""
         from ganger.sources.api_server.client import ApiClient
@@ -50,17 +54,20 @@ class AskedChanges:
         answers: list[DryRunAnswer] = []
 
         def send(document: Document) -> Document:
+            if is_declaration(document.value):
+                return document
             try:
                 answers.append(sender.send(as_wanted([document.value])[0]))
             except Refused as refusal:
                 raise CannotDo(f"{document.place}: {refusal}") from refusal
             return structs.replace(document, value=answers[-1].manifest)
 
+        cluster = settings.observed or ObservedCluster()
         access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
         with closing(ApiClient(access)) as client:
             deleted = [Ref.of(f"{each.kind.name}/{each.key}") for each in self.delete]
             sender = DryRunSender(client, self.namespace, deleted)
-            manifests = read_manifests(paths, recursive=recursive, also=is_kept_whole, through=send)
+            manifests = read_applied(settings, paths, recursive=recursive, through=send)
         dry_run = DryRun(
             asked=True,
             accepted=tuple(each.ref.subject for each in answers if not each.doubt),
@@ -78,13 +85,13 @@ class AskedChanges:
                 metadata["namespace"] = self.namespace
         return manifests
 
-    def unknown(self, readers: Readers) -> list[SubmittedJob]:
+    def unknown(self, state: State) -> list[SubmittedJob]:
         """The jobs of unknown kinds, which `make` leaves out. Raises CannotDo for one without a name."""
         if self.apply is None:
             return []
         with naming_the_place(self.apply):
-            unknown_jobs(self.apply, readers)  # `manifests` does not know the place of each
-        return unknown_jobs(self.manifests, readers)
+            unknown_jobs(self.apply, state)  # `manifests` does not know the place of each
+        return unknown_jobs(self.manifests, state)
 
     def make(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
@@ -99,6 +106,27 @@ class AskedChanges:
             with naming_the_place(self.apply):
                 outcomes += apply_any(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
+
+
+def read_applied(
+    settings: Settings,
+    paths: Sequence[str | PastedText],
+    *,
+    recursive: bool = False,
+    if_saved_cluster: str = "",
+    through: Callable[[Document], Document] = lambda document: document,
+) -> Manifests:
+    """The manifests of a change, after the declarations of their kinds, which a store may lack."""
+    declarations = settings.declarations or ()
+    also = partial(is_kept_whole, readers=readers_with(declarations))
+    found = read_manifests(
+        paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
+    )
+    kinds = set(map(qualified_kind, found[:]))
+    used = (as_manifest(each) for each in declarations if each.job_kind.qualified in kinds)
+    return Manifests(
+        [*(Document(value=each, source="--kinds", index=1, line=1) for each in used), *found.documents]
+    )
 
 
 def _is_cluster_wide(manifest: dict[str, Any]) -> bool:

@@ -57,7 +57,7 @@ def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractC
     if settings.observed is not None:
         from ganger.cli.observing import open_observed
 
-        return open_observed(settings.observed)
+        return open_observed(settings.observed, settings.declarations)
     from ganger.cli.open_cluster import open_stored
 
     return open_stored(settings, writable=writable)

@@ -26,7 +26,7 @@ class KeptSource:
         self, settings: Settings, server: str | None = None, steady_s: Callable[[], float] = time.monotonic
     ) -> None:
         self.notes: list[str] = []
-        self._settings, self._server, self._steady_s = settings, server, steady_s
+        self.settings, self._server, self._steady_s = settings, server, steady_s
         observed = settings.observed if server is None else None
         self.is_running = observed is not None and not observed.files
         self.is_store = observed is None and server is None
@@ -44,9 +44,9 @@ class KeptSource:
         """The context of one question, and its notes. Questions take turns. New `settings` reopen it."""
         with self._lock:
             is_old = self.is_running and self._steady_s() - self._read_s >= LIST_KEPT_S
-            if is_old or settings not in (None, self._settings):
+            if is_old or settings not in (None, self.settings):
                 self.close()
-                self._settings = settings or self._settings
+                self.settings = settings or self.settings
             questions = self._questions or self.open()
             if self.is_store and isinstance(questions, LocalQuestions):
                 questions.cluster.refresh()
@@ -57,7 +57,7 @@ class KeptSource:
     def open(self) -> Questions:
         began_s = self._steady_s()
         with collected_notes() as notes:
-            self._questions = self._opened.enter_context(open_questions(self._settings, self._server))
+            self._questions = self._opened.enter_context(open_questions(self.settings, self._server))
         self.notes, self._began_s, self._read_s = notes, began_s, self._steady_s()
         return self._questions
 

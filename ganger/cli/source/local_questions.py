@@ -103,7 +103,6 @@ class LocalQuestions:
 
     def whatif(self, asked: "Simulation") -> "WhatIf":
         """Only `asked.save` writes to the store."""
-        from ganger.domain.workloads.jobs.registry import readers_in
         from ganger.history.times.moments import span_of
         from ganger.whatif.whatif import whatif
 
@@ -116,7 +115,7 @@ class LocalQuestions:
             save=asked.save,
             nodes=asked.changes.nodes,
             all_waiting=asked.all_waiting,
-            unknown=asked.changes.unknown(readers_in(self.cluster.state)),
+            unknown=asked.changes.unknown(self.cluster.state),
             dry_run=asked.changes.dry_run,
         )
 

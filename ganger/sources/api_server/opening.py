@@ -17,12 +17,12 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.foreign.registry import adapter_for, adapter_with_scheduler
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.needed_kinds import (
     CLAIM_RESOURCES,
-    GROUPS,
-    is_read,
+    groups_with,
     listed_as,
     needed_kinds,
     optional_among,
@@ -75,10 +75,10 @@ def find_access(
     return overridden(access_by(files, context, overrides), overrides)
 
 
-def kinds_to_read(access: Access) -> list[Kind]:
+def kinds_to_read(access: Access, declarations: Sequence[JobKind] = ()) -> list[Kind]:
     """The kinds that an answer needs and that the cluster serves. Raises ClusterError."""
     with closing(ApiClient(access)) as client:
-        return needed_kinds(served_kinds(client, GROUPS))
+        return needed_kinds(served_kinds(client, groups_with(declarations)), declarations)
 
 
 def is_unknown_word(asked: str) -> bool:
@@ -126,19 +126,18 @@ def open_cluster(
     """
     access = find_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
-        is_other = is_unknown_word(asked)
-        served = served_kinds(client, None if is_other or with_owners else GROUPS)
-        needed = needed_kinds(kind for kind in served if kind.group in GROUPS)
-        further = [
-            kind for kind in served if not (is_read(kind.group, kind.name) or is_confidential(kind.name))
-        ]
+        namespace, tally = namespace or access.namespace, tally or Tally()
+        groups = groups_with(tally.declarations)
+        served = served_kinds(client, None if is_unknown_word(asked) or with_owners else groups)
+        needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
+        known = {kind.resource for kind in needed}
+        further = [kind for kind in served if not (kind.resource in known or is_confidential(kind.name))]
         others = [
             kind for kind in further if kind.namespaced and (with_owners or other_kind(kind.group, kind.name))
         ]
         meant = [kind for kind in others if is_meant(asked, kind.group, kind.name)]
         named = {kind for word in also for kind in _kinds_to_save(word, served)}
         meant += [kind for kind in further if kind in named]
-        namespace, tally = namespace or access.namespace, tally or Tally()
         begun, lacks = _begun(client, [*meant, *needed], namespace)
         moments = _moments(client, begun, tally)
         if meant or with_owners:
@@ -147,8 +146,7 @@ def open_cluster(
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun
-            if (name := kind.qualified if kind in meant else listed_as(kind.group, kind.name))
-            and name != NODE.name
+            if (name := listed_as(kind.group, kind.name)) and name != NODE.name
         ]
         yield Source(
             SOURCE,
@@ -185,7 +183,7 @@ def _begun(
     begun: list[tuple[Collection, Page]] = []
     lacks: list[str] = []
     forbidden: list[Kind] = []
-    optional = optional_among(kinds) | {kind.resource for kind in kinds if not is_read(kind.group, kind.name)}
+    optional = optional_among(kinds)
     for kind in kinds:
         try:
             page = _allowed(client, Collection(kind))

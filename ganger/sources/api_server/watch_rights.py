@@ -6,7 +6,8 @@ from http import HTTPStatus
 from typing import NamedTuple
 
 from ganger.domain.kube.kinds import POD, Kind
-from ganger.domain.workloads.needed_kinds import GROUPS, needed_kinds, optional_among
+from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.domain.workloads.needed_kinds import groups_with, needed_kinds, optional_among
 from ganger.domain.workloads.read_scope import sentences_about
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
@@ -23,7 +24,9 @@ class WatchRights(NamedTuple):
     lacks: tuple[str, ...] = ()
 
 
-def watch_rights(client: ApiClient, asked: Sequence[str], own: str) -> WatchRights | None:
+def watch_rights(
+    client: ApiClient, asked: Sequence[str], own: str, declarations: Sequence[JobKind] = ()
+) -> WatchRights | None:
     """What the user may follow of the `asked` namespaces, or of all; None if not even their Pods.
 
     If none is asked for and the whole cluster is forbidden, it is the user's `own` namespace.
@@ -34,7 +37,7 @@ def watch_rights(client: ApiClient, asked: Sequence[str], own: str) -> WatchRigh
     namespaces = asked or [own]
     if any(_is_refused(client, Collection(POD, each)) for each in namespaces):
         return None
-    kinds = needed_kinds(served_kinds(client, GROUPS))
+    kinds = needed_kinds(served_kinds(client, groups_with(declarations)), declarations)
     read_in: dict[Kind, str | None] = {}
     for kind in kinds:
         places: Sequence[str | None] = namespaces if kind.namespaced else [None]

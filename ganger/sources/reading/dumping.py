@@ -1,6 +1,7 @@
 """Writes a running cluster as one List, which knows its time, its version and what it lacks."""
 
 from collections import Counter
+from collections.abc import Sequence
 from functools import cache, reduce
 from itertools import groupby
 from typing import Any, BinaryIO, Final
@@ -10,13 +11,14 @@ import msgspec
 from ganger.domain.kube.kinds import NODE, POD, Kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.observing.event_slots import may_be_kept
-from ganger.domain.observing.gangs.leaders import LEADER_ANNOTATIONS
 from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.observing.resized_pods import SizedPod
 from ganger.domain.observing.version_inference import VersionedObject
 from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_with
 from ganger.domain.workloads.kept.declaration import (
     ADMISSION_GATES,
     Fields,
@@ -37,6 +39,7 @@ from ganger.domain.workloads.kept.kept_objects import (
 from ganger.domain.workloads.kept.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, read_as
 from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
 from ganger.domain.workloads.other_kinds import other_kind
+from ganger.domain.workloads.own_kinds import as_manifest
 from ganger.domain.workloads.read_kinds.keeping import as_json, decode_exactly, only
 from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_output
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
@@ -44,14 +47,17 @@ from ganger.sources.reading.files import Source
 from ganger.sources.saved.dumps import FIELD, AskedKind, DumpFacts
 
 
-def write_dump(source: Source, file: BinaryIO) -> tuple[Counter[str], list[str]]:
+def write_dump(
+    source: Source, file: BinaryIO, declarations: Sequence[JobKind] = ()
+) -> tuple[Counter[str], list[str]]:
     """Write what ganger reads of `source`, an object a line. Raises what reading `source` raises.
 
     Return how many objects of each kind were saved, and sentences about what the dump lacks.
     """
     saved, lacks = Counter[str](), list(source.lacks)
     file.write(b'{"apiVersion":"v1","kind":"List","items":[')
-    at, separator = 0, b"\n"
+    file.write(b",".join(b"\n" + msgspec.json.encode(as_manifest(each)) for each in declarations))
+    at, separator, readers = 0, b",\n" if declarations else b"\n", readers_with(declarations)
     for (_, kind), moments in groupby(source.moments, key=lambda each: (each.seen.api_group, each.seen.kind)):
         texts: dict[str, bytes] = {}  # a list that was begun anew repeats objects, and takes some back
         for moment in moments:
@@ -60,7 +66,7 @@ def write_dump(source: Source, file: BinaryIO) -> tuple[Counter[str], list[str]]
                 texts.pop(name, None)
                 continue
             try:
-                if (part := read_part(moment.seen)) is not None:
+                if (part := read_part(moment.seen, readers)) is not None:
                     texts[name] = msgspec.json.encode(part)
             except UNREADABLE as error:
                 lacks.append(f"{name} could not be read: {error}")
@@ -86,20 +92,19 @@ def write_dump(source: Source, file: BinaryIO) -> tuple[Counter[str], list[str]]
 # those fields, since it is observed later.
 
 
-_OF_JOB: Final = fields(
-    spec=fields(template=fields(metadata=fields(annotations=dict.fromkeys(LEADER_ANNOTATIONS, Value.NAME)))),
-    status=fields("completionTime"),
-)
-"""Read of a Job, but not logged: whether its Pods wait for a leader, and for `plan` when it ended."""
+_OF_JOB: Final = fields(status=fields("completionTime"))
+"""Read of a Job, but not logged: `plan` needs to know when it ended."""
 
 
-def read_part(seen: Observation) -> dict[str, Any] | None:
+def read_part(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any] | None:
     """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
 
     Raises one of UNREADABLE, as an observer of the same object does.
     """
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
-    body, kept, declared = decode_exactly(text), _fields_read(*name), _declaration(*name)
+    reader = readers.get(f"{seen.kind}.{seen.api_group}")
+    declared = reader.declared if reader else DECLARED.get(name) or other_kind(*name)
+    body, kept = decode_exactly(text), _fields_read(*name, declared)
     if name in EVENTS and said_in(event := read_as(text, KeptEvent)) is None:
         if not may_be_kept(event):
             return None
@@ -114,14 +119,10 @@ def read_part(seen: Observation) -> dict[str, Any] | None:
     return {"apiVersion": f"{seen.api_group}/{seen.version}".lstrip("/"), "kind": seen.kind, **part}
 
 
-def _declaration(api_group: str, kind: str) -> ReadKind | None:
-    return DECLARED.get((api_group, kind)) or other_kind(api_group, kind)
-
-
 @cache
-def _fields_read(api_group: str, kind: str) -> Fields:
+def _fields_read(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
     """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
-    name, declared, adapter = (api_group, kind), _declaration(api_group, kind), adapter_for(api_group, kind)
+    name, adapter = (api_group, kind), adapter_for(api_group, kind)
     own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     lists = [
         *(_lists_of_own_kind(OWN[name]) if name in OWN else ()),

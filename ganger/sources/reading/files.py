@@ -27,9 +27,11 @@ from ganger.domain.kube.kinds import (
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Change, Observation
+from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.kept.kept_objects import plain
 from ganger.domain.workloads.needed_kinds import is_only_read, is_read
 from ganger.domain.workloads.other_kinds import Named, other_kind, parts_of_jobs
+from ganger.domain.workloads.own_kinds import is_declaration, read_declarations
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.sources.audit.entries import is_audit_log
 from ganger.sources.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
@@ -167,23 +169,35 @@ class Tally:
     """How many objects of each kind were read, and how many of others were skipped; each counts once.
 
     `notes` are other remarks on the files. `on_count` is told now and then how many objects were found.
+    `declarations` are those of the user. The kinds that they and the files declare are read, too.
     """
 
     read: Counter[str] = field(default_factory=Counter)
     skipped: Counter[str] = field(default_factory=Counter)
     notes: list[str] = field(default_factory=list)
     on_count: Callable[[int], None] = lambda _: None
+    declarations: Sequence[JobKind] = ()
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
     def count(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
         """Count an object; whether it is read. One of any kind is, if it `is_job`."""
-        wanted = is_job or is_read(api_group, kind)
+        wanted = is_job or is_read(api_group, kind) or self.declares(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1
             if len(self._seen) % _COUNTED_AT_ONCE == 0:
                 self.on_count(len(self._seen))
         return wanted
+
+    def takes_declaration(self, listed: ListedObject) -> bool:
+        """Add `listed` to `declarations` if it is one; return whether it is. Raises BadRequest."""
+        if found := is_declaration(listed.heading):
+            in_file = read_declarations([(msgspec.json.decode(listed.text), listed.place)])
+            self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
+        return found
+
+    def declares(self, api_group: str, kind: str) -> bool:
+        return any(each.spec.kind == kind and each.job_kind.group == api_group for each in self.declarations)
 
 
 class Moment(msgspec.Struct, frozen=True, gc=False):
@@ -390,11 +404,11 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
     def objects() -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
         for file in saved.files:
             with saved.if_not_needed(file, asked):
-                yield from _named_objects(file)
+                yield from (each for each in _named_objects(file) if not tally.takes_declaration(each[0]))
 
     for listed, (api_group, kind, key) in releasing(objects()):
         times.update(_times_in(listed.heading))
-        if key.startswith("/") and is_read(api_group, kind):
+        if key.startswith("/") and (is_read(api_group, kind) or tally.declares(api_group, kind)):
             listed = in_namespace(listed, namespace)
             _, _, key = _identity(listed.heading, listed.place)
         if other_kind(api_group, kind) and not key.startswith("/"):
@@ -406,7 +420,8 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
     if undeclared:
         read = (seen.object for seen, *_ in releasing(found))
         texts = {each: listed.text for each, listed in undeclared}
-        parts = parts_of_jobs(texts, read, asked, {each.kind for each in asked_for})
+        jobs = {*(each.kind for each in asked_for), *(each.job_kind.qualified for each in tally.declarations)}
+        parts = parts_of_jobs(texts, read, asked, jobs)
         for each, listed in undeclared:
             take(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
     at = _newest([*times, *(each.time for each in dumps)])

@@ -13,8 +13,11 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood, Payload
 from ganger.domain.observing.observer import Observer
 from ganger.domain.observing.version_inference import VersionInference
+from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.kept.kept_objects import whole
 from ganger.domain.workloads.needed_kinds import turn_of
+from ganger.domain.workloads.own_kinds import declaration_events
 from ganger.sources.reading.files import Moment, Source
 from ganger.sources.reading.one_moment import one_moment
 from ganger.sources.reading.same_cluster import check_pods_have_nodes
@@ -32,6 +35,7 @@ def follow(
     clock: VirtualClock,
     sources: Sequence[Source],
     on_progress: Callable[[int], None] = lambda _: None,
+    declarations: Sequence[JobKind] = (),
 ) -> list[NotUnderstood]:
     """Write all that `sources` say into an empty cluster, in the order of time; what could not be read.
 
@@ -41,7 +45,7 @@ def follow(
     if cluster.state.position:
         raise StreamNotEmpty(cluster.log.stream, cluster.state.position)
     unread: list[NotUnderstood] = []
-    observer = Observer()
+    observer = Observer(readers=lambda: readers_in(cluster.state))
     kinds = " and ".join(dict.fromkeys(source.kind for source in sources))
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     uid = next((source.cluster for source in sources if source.cluster), "")
@@ -52,7 +56,7 @@ def follow(
     inference = VersionInference(max((source.minor for source in sources), default=0))
     minor, evidence = inference.note(moment.seen for moment in first)
     observed = ClusterObserved(cluster=uid, source=kinds, lacks=lacks, minor=minor, minor_from=evidence)
-    cluster.append_observed([observed])
+    cluster.append_observed([observed, *declaration_events(cluster.state, declarations)])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
         while part := list(islice(together, AT_A_TIME)):

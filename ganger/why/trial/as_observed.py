@@ -13,6 +13,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.why.trial.trial import Trial
 
 
@@ -24,7 +25,7 @@ def as_observed(
     Raises BadRequest for an object that a recorder would not understand.
     """
     state = trial.state
-    observer = Observer(schedules=lambda: state.schedules)
+    observer = Observer(schedules=lambda: state.schedules, readers=lambda: readers_in(state))
 
     def told(manifest: Mapping[str, Any]) -> Iterator[ev.Payload]:
         group, _, version = str(manifest["apiVersion"]).rpartition("/")

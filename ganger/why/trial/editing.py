@@ -34,6 +34,7 @@ from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in
+from ganger.domain.workloads.jobs.summaries import with_summary
 from ganger.domain.workloads.jobs.viewing import JobView, view_of
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.other_kinds import is_job_kind
@@ -131,9 +132,9 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
         return [ObjectGone(key=key, kind=kind.name, uid=known.uid)]
     else:
         return list(deletion_of(view_of(state, manifests_at, ref)))
-    body = Raw(canonical(manifest))
-    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
     facts = None if reader is None else facts_in(reader, manifest)
+    body = Raw(canonical(manifest if reader is None else with_summary(reader, manifest, facts)))
+    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
     if reader is None or facts is None or known is None:
         return [seen]
     job = view_of(state, manifests_at, ref)

@@ -3,6 +3,8 @@
 import msgspec
 
 from ganger.domain.log import events as ev
+from ganger.domain.workloads.jobs.registry import READER_OF
+from ganger.domain.workloads.jobs.summaries import read_job
 from ganger.testing.manifests import pod
 
 
@@ -19,7 +21,8 @@ def observe(cluster, kind, spec, status=(), **metadata):
     about = {"key": "default/web", "kind": "Job.batch" if kind == "Job" else f"{kind}.apps", "uid": "u"}
     head = {"apiVersion": "batch/v1" if kind == "Job" else "apps/v1", "kind": kind}
     metadata |= {"name": "web", "namespace": "default", "uid": "u"}
-    manifest = {**head, "metadata": metadata, "spec": spec, "status": dict(status)}
-    body = msgspec.Raw(msgspec.json.encode(manifest))
+    whole_spec = {"template": {"spec": {"containers": [{"name": "main"}]}}, **(spec or {})}
+    manifest = {**head, "metadata": metadata, "spec": whole_spec, "status": dict(status)}
+    body = msgspec.Raw(read_job(READER_OF[about["kind"]], msgspec.json.encode(manifest)).body)
     cluster.append(ev.ObjectGone(**about) if spec is None else ev.ObjectObserved(object=body, **about))
     return cluster.run(0)

@@ -1,7 +1,7 @@
 """Job and CronJob. Source: Kubernetes 1.34, batch/v1 and the Job controller's manageJob."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
@@ -31,12 +31,47 @@ JOB_SPEC: Final = fields(
 )
 
 
-def pods_at_once(spec: Section, succeeded: int = 0, given_up: int = 0) -> int:
+_SUCCEEDED: Final = ("Complete", "SuccessCriteriaMet")
+_FAILED: Final = ("Failed", "FailureTarget")
+EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
+BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
+"""A JobSet passes these two annotations on to the templates of its Jobs."""
+
+
+def pods_wanted(parallelism: int, completions: int | None, succeeded: int) -> int:
     """How many Pods a Job wants after so many have succeeded. Without completions, one success is enough."""
-    parallelism, completions = spec.number("parallelism", 1), spec.number("completions", None)
     if completions is None:
         return 0 if succeeded else parallelism
-    return max(0, min(parallelism, completions - succeeded - given_up))
+    return max(0, min(parallelism, completions - succeeded))
+
+
+def pods_at_once(spec: Section, succeeded: int = 0, given_up: int = 0) -> int:
+    return pods_wanted(spec.number("parallelism", 1), _completions(spec, given_up), succeeded)
+
+
+def _completions(spec: Section, given_up: int) -> int | None:
+    completions = spec.number("completions", None)
+    return None if completions is None else completions - given_up
+
+
+class JobCounts(NamedTuple):
+    """`completions` are without the indexes that have failed. `ended` is in RFC 3339."""
+
+    parallelism: int
+    completions: int | None
+    succeeded: int
+    failed_indexes: int
+    ended: str | None
+
+
+def counts_of(job: Mapping[str, Any]) -> JobCounts:
+    """Raises ValueError as `BatchJobReader.facts` does."""
+    _, spec, status = sections_of(job)
+    true = (each for each in status.each("conditions") if each.text("status") == "True")
+    ends = (each.text("lastTransitionTime") for each in true if each.text("type") in _SUCCEEDED + _FAILED)
+    failed, succeeded = _given_up(status), status.number("succeeded", 0)
+    ended = min(ends, default=job["metadata"].get("deletionTimestamp"))
+    return JobCounts(spec.number("parallelism", 1), _completions(spec, failed), succeeded, failed, ended)
 
 
 def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
@@ -65,7 +100,7 @@ class BatchJobReader(JobReader):
             spec=JOB_SPEC,
             status=fields("startTime ready succeeded failed failedIndexes", conditions=CONDITIONS),
         ),
-        annotations=(MIN_PARALLELISM, GROUP_TEMPLATE),
+        annotations=(MIN_PARALLELISM, GROUP_TEMPLATE, EXCLUSIVE_JOBS, BY_NODE_SELECTOR),
         if_managed="ready",
     )
     controller = "job-controller"
@@ -87,8 +122,8 @@ class BatchJobReader(JobReader):
             (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
             minimum=_stated_minimum(spec) if decides_own_group(manifest) else None,
             suspended=suspended,
-            succeeded=status.condition(self.controller, "Complete", "SuccessCriteriaMet"),
-            failed=status.condition(self.controller, "Failed", "FailureTarget"),
+            succeeded=status.condition(self.controller, *_SUCCEEDED),
+            failed=status.condition(self.controller, *_FAILED),
             zero=spec.if_zero("parallelism"),
             deadline=None if suspended else status.after_start(spec.number("activeDeadlineSeconds", None)),
             manager=manager,

@@ -17,13 +17,17 @@ from ganger.domain.workloads.jobs.reader import (
     Progress,
     is_active,
 )
-from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC, pods_at_once, pods_lacking
+from ganger.domain.workloads.jobs.readers.batch import (
+    BY_NODE_SELECTOR,
+    EXCLUSIVE_JOBS,
+    JOB_SPEC,
+    pods_at_once,
+    pods_lacking,
+)
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields
 
 JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
-EXCLUSIVE_JOBS: Final = "alpha.jobset.sigs.k8s.io/exclusive-topology"
-BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
 FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a node (exclusive-topology)"
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"

@@ -1,12 +1,12 @@
 """Rules 5 and 8 of the policy gpu: room for members that are expected, and one rack."""
 
-import msgspec
 import pytest
 
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.testing.manifests import group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.objects.services import observe
 
 
 def running(count=2, **settings):
@@ -55,10 +55,9 @@ def test_none_is_kept_for_a_gang_that_is_being_deleted():
     ("metadata", "taken"), [({}, None), ({"deletionTimestamp": "2026-01-01T00:00:00Z"}, "n1")]
 )
 def test_none_is_kept_while_its_job_only_waits_for_finalizers(metadata, taken):
-    cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2, labels={"batch.kubernetes.io/job-name": "j"}))
+    cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2, labels={"batch.kubernetes.io/job-name": "web"}))
     cluster.submit(job("other", 8, runs=600)).end("g-1")
-    body = msgspec.Raw(msgspec.json.encode({"metadata": {"name": "j", **metadata}}))
-    cluster.append(ev.ObjectObserved(key="default/j", kind="Job.batch", object=body, uid="u"))
+    observe(cluster, "Job", {"parallelism": 2}, **metadata)
     assert cluster.run(0).node_of("other") == taken
 
 

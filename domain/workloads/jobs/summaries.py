@@ -1,0 +1,50 @@
+"""What a log says of a job to the fold, which knows no kind of job. `domain/state/wanted_pods.py` reads it.
+
+So a change of a reader never changes the State that an older log folds to.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+import msgspec
+
+from ganger.domain.log.envelope import canonical
+from ganger.domain.state.wanted_pods import ANY_LABEL, SUMMARY
+from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
+from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
+
+
+class ReadJob(NamedTuple):
+    """The kept fields of a job, what they say (None if they are invalid), and the `body` for the log."""
+
+    reader: JobReader
+    manifest: Mapping[str, Any]
+    facts: JobFacts | None
+    body: bytes
+
+
+@lru_cache(maxsize=256)
+def read_job(reader: JobReader, kept: bytes) -> ReadJob:
+    """Most changes of a job leave its `kept` fields as they were, so the result is shared."""
+    manifest, facts = msgspec.json.decode(kept), None
+    with suppress(ValueError):  # the log has an invalid job too, and `why` names the field
+        facts = reader.facts(manifest)
+    return ReadJob(reader, manifest, facts, canonical(with_summary(reader, manifest, facts)))
+
+
+def with_summary(reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts | None) -> dict[str, Any]:
+    """Return `manifest` with the field SUMMARY, unless it is not known how many Pods the job wants."""
+    plain = {name: value for name, value in manifest.items() if name != SUMMARY}
+    if (
+        facts is None
+        or reader.repeats
+        or any(role.template is None and not role.number for role in facts.roles)
+    ):
+        return plain
+    is_stopped = facts.has_ended or facts.suspended or manifest["metadata"].get("deletionTimestamp")
+    summary: dict[str, Any] = {"wantedPods": 0 if is_stopped else sum(role.number for role in facts.roles)}
+    if label := reader.name_label or (ANY_LABEL if isinstance(reader, DeclaredReader) else ""):
+        summary["nameLabel"] = label
+    return {**plain, SUMMARY: summary}

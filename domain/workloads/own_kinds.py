@@ -1,0 +1,90 @@
+"""A user's own kinds of job: which may be declared, and how their declarations get into a log."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from ganger.domain.errors import BadRequest
+from ganger.domain.log.envelope import canonical
+from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
+from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
+from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in, readers_with
+from ganger.domain.workloads.needed_kinds import DECLARED, OWN, is_read
+from ganger.domain.workloads.other_kinds import is_confidential
+
+
+def is_declaration(manifest: Mapping[str, Any]) -> bool:
+    return (manifest.get("apiVersion"), manifest.get("kind")) == (
+        JOB_KIND.kind.api_version,
+        JOB_KIND.kind.name,
+    )
+
+
+def read_declarations(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tuple[JobKind, ...]:
+    """Return the JobKinds in `documents`, which come with their places. Raises BadRequest."""
+    found: dict[str, JobKind] = {}
+    for document, place in documents:
+        try:
+            declaration = read_job_kind(document)
+            _check_is_new(declaration, found.values())
+        except ValueError as error:
+            raise BadRequest(f"{place}: {error}") from None
+        found[declaration.metadata.name] = declaration
+    return tuple(found.values())
+
+
+def _check_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
+    """Logs and answers name a job by its kind without the API group, so no two kinds may share a name."""
+    kind = declaration.job_kind
+    built_in = (*OWN.values(), *(each.kind for each in DECLARED.values()), JOB_KIND.kind)
+    taken = [(each, "is built in") for each in built_in]
+    taken += ((each.job_kind, "is declared already") for each in others if each != declaration)
+    for other, rule in taken:
+        if other.resource == kind.resource:
+            raise ValueError(f'metadata.name: Invalid value: "{kind.resource}": this kind {rule}')
+    for other, rule in taken:
+        if other.singular == kind.singular:
+            raise ValueError(f'spec.kind: Invalid value: "{kind.name}": a kind with this name {rule}')
+    if is_read(kind.group, kind.name) or is_confidential(kind.name):
+        rule = "ganger never reads Secrets or ConfigMaps" if is_confidential(kind.name) else "it is built in"
+        raise ValueError(f'spec.kind: Invalid value: "{kind.name}": {rule}')
+
+
+def declarations_among(manifests: Iterable[Mapping[str, Any]]) -> tuple[JobKind, ...]:
+    """Return the JobKinds among the manifests of a change. Raises BadRequest."""
+    return read_declarations((each, "JobKind") for each in manifests if is_declaration(each))
+
+
+def readers_for(state: State, manifests: Iterable[Mapping[str, Any]]) -> Readers:
+    """Return the readers that `state` would have after `manifests` are applied. Raises BadRequest."""
+    return readers_with([*logged_declarations(state), *declarations_among(manifests)])
+
+
+def logged_declarations(state: State) -> tuple[JobKind, ...]:
+    own = (reader for name, reader in readers_in(state).items() if name not in READER_OF)
+    return tuple(reader.declaration for reader in own if isinstance(reader, DeclaredReader))
+
+
+def as_manifest(declaration: JobKind) -> dict[str, Any]:
+    manifest: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(declaration))
+    return manifest
+
+
+def declaration_events(
+    state: State, declarations: Sequence[JobKind], *, drops_others: bool = False
+) -> list[ObjectObserved | ObjectGone]:
+    """Return the events after which `state` has `declarations`. Of two for one kind, the later counts."""
+    logged = state.read_objects.get(JOB_KIND.name, {})
+    bodies = {each.metadata.name: canonical(as_manifest(each)) for each in declarations}
+    dropped = sorted(logged.keys() - bodies.keys()) if drops_others else []
+    return [
+        *(ObjectGone(key=name, kind=JOB_KIND.name, uid=logged[name].uid) for name in dropped),
+        *(
+            ObjectObserved(key=name, kind=JOB_KIND.name, object=msgspec.Raw(body), uid=name)
+            for name, body in bodies.items()
+            if name not in logged or logged[name].body != body
+        ),
+    ]
