@@ -78,7 +78,7 @@ rules:
   resources: [hypernodes]
   verbs: [list, watch]
 - apiGroups: [trainer.kubeflow.org]
-  resources: [trainjobs]
+  resources: [clustertrainingruntimes, trainingruntimes, trainjobs]
   verbs: [list, watch]
 - apiGroups: [workload.codeflare.dev]
   resources: [appwrappers]

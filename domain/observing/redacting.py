@@ -170,7 +170,7 @@ class ReadRedactor(Redactor):
                     return self._mapping("labels", value)
                 case Value.SELECTOR:
                     return self._fields(value)
-                case Value.POD_TEMPLATE:
+                case Value.POD_TEMPLATE | Value.POD_PATCH:
                     return self._template(value)
                 case _:
                     return {self.name(name): self._kept(each, kept) for name, each in value.items()}

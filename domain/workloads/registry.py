@@ -11,6 +11,7 @@ from ganger.domain.workloads.read_kinds.policies import POLICY_KINDS
 
 READ_KINDS: Final[tuple[ReadKind, ...]] = (
     *(reader.declared for reader in READERS),
+    *(kind for reader in READERS for kind in reader.named_kinds),
     *POLICY_KINDS,
     *GANG_QUEUE_KINDS,
     BIND_REQUEST,

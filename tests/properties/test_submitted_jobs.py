@@ -61,10 +61,11 @@ def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):
     after = submitted(others, written)
     assert (before.started, after.starts) == (False, False)
     assert after.findings[0].code == before.findings[0].code
-    assert after.findings[0].summary in before.findings[0].summary  # that also says if it waits its turn
+    if before.findings[0].agrees is not False:  # else `why` gives no outlook, since the scheduler disagrees
+        assert after.findings[0].summary in before.findings[0].summary  # that also says if it waits its turn
 
 
-WITHOUT_TEMPLATES = {"TrainJob.trainer.kubeflow.org", "Workflow.argoproj.io"}
+WITHOUT_TEMPLATES = {"Workflow.argoproj.io"}
 
 
 def nodes_to_add(told):

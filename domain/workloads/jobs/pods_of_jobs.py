@@ -1,5 +1,6 @@
 """The Pods that the controller of a job would make, for a cluster that has no such controller."""
 
+from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from itertools import chain, count, islice, repeat
@@ -8,7 +9,15 @@ from typing import Any, Final
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OwnDomains, PodRole, unfilled
+from ganger.domain.workloads.jobs.reader import (
+    JobFacts,
+    JobReader,
+    OwnDomains,
+    PodNaming,
+    PodRole,
+    is_active,
+    unfilled,
+)
 from ganger.domain.workloads.jobs.registry import READER_OF
 
 MOST_PODS: Final = 20_000
@@ -107,8 +116,23 @@ class PodMaker:
     def _free_places(self, role: PodRole) -> Iterator[tuple[str, dict[str, str]]]:
         """Yield the name and the own labels of each Pod of `role` that does not exist, without end."""
         prefix = self._name if role.name == "main" else f"{self._name}-{role.name.lower()}"
-        for index in count():
-            yield f"{prefix}-{index}", {}
+        naming = role.naming or PodNaming(f"{prefix}-{{index}}")
+        present = (dict(pod.labels) for pod in self._present if is_active(pod))
+        filled = Counter(
+            tuple(labels.get(key) for key, _ in naming.labels)
+            for labels in present
+            if labels.items() >= set(role.marks)
+        )
+        for number in count():
+            unit, index = divmod(number, naming.size) if naming.size else (0, number)
+            name, *values = (
+                pattern.replace("{unit}", str(unit)).replace("{index}", str(naming.first + index))
+                for pattern in (naming.name, *(value for _, value in naming.labels))
+            )
+            if filled[tuple(values)]:
+                filled[tuple(values)] -= 1
+            else:
+                yield name, {key: value for (key, _), value in zip(naming.labels, values, strict=True)}
 
     def _unused(self, wanted: str) -> str:
         """Return the name `wanted`, with a suffix if a Pod has it already."""

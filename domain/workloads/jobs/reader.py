@@ -11,6 +11,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
+from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.operators import OPERATORS, Operator
 from ganger.domain.workloads.kept.declaration import ReadKind
 
@@ -37,11 +38,25 @@ class OwnDomains(NamedTuple):
     begun: tuple[tuple[str, int], ...] = ()
 
 
+class PodNaming(NamedTuple):
+    """How a controller tells the Pods of a role apart: by their `name`, and by the values of `labels`.
+
+    In these, `{unit}` is the number of a unit of `size` Pods, such as a Job of a JobSet, and `{index}` that
+    of a Pod in its unit, which counts from `first`. With a `size` of 0, there is only one unit.
+    """
+
+    name: str
+    labels: tuple[tuple[str, str], ...] = ()
+    size: int = 0
+    first: int = 0
+
+
 class PodRole(NamedTuple):
     """A `number` of Pods that are made from one `template`, a PodTemplateSpec.
 
     `path` leads to the template in the object of the job, and is empty if its controller composes it.
     `marks` are the labels that tell its Pods from those of other roles. The template has them, too.
+    Without `naming`, its Pods are called `JOB-ROLE-INDEX`, or `JOB-INDEX` for the role `main`.
     """
 
     name: str
@@ -50,6 +65,7 @@ class PodRole(NamedTuple):
     path: FieldPath = ()
     marks: tuple[tuple[str, str], ...] = ()
     domains: OwnDomains | None = None
+    naming: PodNaming | None = None
 
 
 class Order(NamedTuple):
@@ -115,6 +131,7 @@ class JobFacts(NamedTuple):
     - `blocked`: the condition by which its controller makes no Pod until its scheduling objects are right.
     - `enough_to_work`: how many running Pods may do work without the others; None if it needs all.
     - `revision`: the label controller-revision-hash that each new Pod gets; empty if that is not known.
+    - `absent`: an object without which it gets no Pods, and which is known not to exist.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
     """
 
@@ -139,6 +156,7 @@ class JobFacts(NamedTuple):
     blocked: Quoted | None = None
     enough_to_work: int | None = None
     revision: str = ""
+    absent: Ref | None = None
 
     def says(self, *progress: Progress) -> bool:
         return (
@@ -184,6 +202,9 @@ class JobReader(ABC):
 
     declared: ReadKind
     controller: str
+
+    named_kinds: tuple[ReadKind, ...] = ()
+    """The kinds of the objects that a job names, and that `completed` reads."""
 
     name_label: str = ""
     """The label by which Pods name such a job, which need not own them directly."""
@@ -266,6 +287,10 @@ class JobReader(ABC):
     def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
         """Return why Kueue's webhook refuses a job as its user wrote it. Its `queue` may be empty."""
         return ()
+
+    def completed(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
+        """Return a job that has no children yet, with what `facts` needs of the objects that it names."""
+        return manifest
 
     def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         """Those of its children that count. The others are history, as are their Pods."""

@@ -17,6 +17,7 @@ from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership
 from ganger.domain.workloads.jobs.pods_of_jobs import left_beside, made_by_ganger
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
 from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 __all__ = ["JobPart", "JobView"]
@@ -150,7 +151,10 @@ def _part(state: State, node: JobNode) -> JobPart:
     if version and any(known) and version not in known:
         doubt = f"its version {version} is unknown, and was read as {known[0]}"
     try:
-        return part._replace(manifest=manifest, facts=reader.facts(manifest), problem=doubt)
+        whole = manifest if node.children else reader.completed(manifest, state)
+        facts = reader.facts(whole)
+        facts = facts._replace(unchecked=(*unchecked_clauses(whole), *facts.unchecked))
+        return part._replace(manifest=whole, facts=facts, problem=doubt)
     except ValueError as error:
         return part._replace(manifest=manifest, problem="; ".join(filter(None, (str(error), doubt))))
 

@@ -29,6 +29,8 @@ class Value(enum.Enum):
     """Numbers by names that somebody chose."""
     POD_TEMPLATE = enum.auto()
     """A PodTemplateSpec, of which only what decides its creation and scheduling is kept."""
+    POD_PATCH = enum.auto()
+    """A part of a PodTemplateSpec. It is kept like a whole one."""
 
 
 Fields: TypeAlias = Mapping[str, "Fields | Value"]

@@ -121,7 +121,7 @@ def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), de
     """The part of `value` that is `kept`, without null fields. Text in the place of fields is emptied."""
     if depth > _DEEPEST:
         raise ValueError(f"Invalid value: must be nested at most {_DEEPEST} deep")
-    if kept is Value.POD_TEMPLATE:
+    if kept is Value.POD_TEMPLATE or kept is Value.POD_PATCH:
         kept = template_fields(annotations)
     if isinstance(value, list):
         return [only(each, kept, annotations, depth + 1) for each in value]

@@ -278,11 +278,11 @@ def _rows(found: WhatIf) -> Iterator[list[Cell]]:
 
 
 def _pods(courses: Sequence[EntityOutcome | None]) -> Cell:
-    """The single Pods of one job which differ, counted by verdict."""
+    """The Pods of one job which differ, single or in groups, counted by verdict."""
     existing = [each for each in courses if each is not None]
     if not existing:
         return ("no such Pods", FAINT)
-    verdicts = Counter(each.verdict for each in existing)
+    verdicts = Counter(each.verdict for each in existing for _ in range(each.pods or 1))
     parts = [f"{_so_many(number, 'Pod')} {verdict}" for verdict, number in sorted(verdicts.items())]
     together = replace(
         existing[0],

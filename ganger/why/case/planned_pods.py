@@ -33,6 +33,7 @@ from ganger.domain.workloads.jobs.pods_of_jobs import (
 )
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
 from ganger.domain.workloads.kept.kept_objects import KeptPod
 from ganger.domain.workloads.kept.observed_manifests import read_as
 from ganger.domain.workloads.kept.required_topologies import (
@@ -60,7 +61,7 @@ class PlannedJob(NamedTuple):
 
     `entity` is None if no Pod waits, or if there is a `reason` why its Pods cannot be planned. `roles` has
     the Pods that exist only on the Trial, by key. `gang` is the key of the PodGroup which exists only there,
-    if any. `left_out` has a clause for each volume that these Pods lack, since it cannot be judged.
+    if any. `left_out` has a clause for each volume or field that these Pods lack: it cannot be judged.
     """
 
     trial: Trial
@@ -272,7 +273,8 @@ class _Planner:
 
     def _why_not(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
         if len(sets) < len(roles) or not (roles or self._job.pods or self._job.wanted == 0):
-            return "it does not say what each of its Pods requests"
+            unchecked = self._top.facts.unchecked if self._top and self._top.facts and roles else ()
+            return next(iter(unchecked), "it does not say what each of its Pods requests")
         if not sets:
             return ""
         if len(self._leaves) > 1 and self._keeps_groups():
@@ -365,6 +367,7 @@ class _Planner:
         top, shared = self._top, dict[str, object](namespace=self._namespace)
         if top and top.manifest:  # the job's own Pods may use the room that is kept for it
             shared["ownerReferences"] = [owner_reference(top.manifest, top.uid)]
+            self._left_out |= dict.fromkeys(unchecked_clauses(top.manifest) if sets else ())
         maker = PodMaker(self._job.ref.name[:200], shared, self._job.pods, self._state.pods)
         for role, pods in sets:
             spec = _in_group(pod_with_defaults(pods).asked.dump(), group)

@@ -17,6 +17,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "cron_jobs.NoJobYetCheck",
         "not_understood.ManagedElsewhereCheck",
         "not_understood.NotUnderstoodCheck",
+        "not_understood.ObjectMissingCheck",
         "circle.CircleCheck",
         "operator_status.SchedulingBlockedCheck",
         "operator_status.OperatorStatusCheck",

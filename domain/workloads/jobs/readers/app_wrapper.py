@@ -14,6 +14,7 @@ import msgspec
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
 from ganger.domain.workloads.kept.declaration import Fields, ReadKind, Value, fields
 
 _WRAPPED: Final = "wrapped"
@@ -87,7 +88,7 @@ class AppWrapperReader(GeneralReader):
         for kind in entry.fields.keys() & self._readers.keys():
             reader, job = self._readers[kind], entry.at(kind).fields
             facts = reader.facts(job)
-            unchecked = facts.unchecked
+            unchecked = (*facts.unchecked, *unchecked_clauses(job))
             if facts.suspended:
                 unchecked += (f"the job in its {place} is suspended",)
             if "scheduling" in Section(job).at("spec").fields:

@@ -5,22 +5,25 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, dotted, sections_of
 from ganger.domain.workloads.jobs.operators import WATCHED, watched_namespaces
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
     Order,
+    PodNaming,
     PodRole,
     RollingUpdate,
     is_active,
     unfilled,
 )
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
+CLAIM_TEMPLATES: Final = fields(metadata=fields("", "name"), spec=_CLAIM)
 _ORDERED_READY: Final = Order(
     "each Pod is created when the one before it is ready (OrderedReady)",
     ("main",),
@@ -82,10 +85,6 @@ class DeploymentReader(ReplicaSetReader):
         """Without its ReplicaSets, only a condition tells that the surge of a rollout cannot be created."""
         (role,) = unfilled(facts.roles, list(filter(is_active, pods)))
         of_children = sum(each.number for child in children for each in child.missing or ())
-        # In a copy of the cluster, it replaces the Pods of its ReplicaSets without making a new one.
-        of_children -= sum(map(is_active, pods)) - sum(
-            is_active(pod) for each in children for pod in each.pods
-        )
         if not any(map(is_active, pods)):
             of_children = min(of_children, role.number)  # nothing runs that a surge would be added to
         is_refused = sections_of(manifest)[2].condition(self.controller, "ReplicaFailure") is not None
@@ -118,17 +117,21 @@ def revision_of(metadata: Mapping[str, Any]) -> tuple[int, str]:
 
 
 class StatefulSetReader(ReplicaSetReader):
-    declared = ReadKind(
-        Kind(name="StatefulSet", group="apps", versions=("v1",), plural="statefulsets", short=("sts",)),
-        fields(
-            spec=fields(
-                "replicas podManagementPolicy",
-                updateStrategy=fields(rollingUpdate=fields("partition")),
-                template=Value.POD_TEMPLATE,
-                volumeClaimTemplates=fields(metadata=fields("", "name"), spec=_CLAIM),
+    declared = with_unchecked(
+        ReadKind(
+            Kind(name="StatefulSet", group="apps", versions=("v1",), plural="statefulsets", short=("sts",)),
+            fields(
+                spec=fields(
+                    "replicas podManagementPolicy",
+                    updateStrategy=fields(rollingUpdate=fields("partition")),
+                    template=Value.POD_TEMPLATE,
+                    volumeClaimTemplates=CLAIM_TEMPLATES,
+                ),
+                status=fields(names="updateRevision"),
             ),
-            status=fields(names="updateRevision"),
         ),
+        ".spec.volumeClaimTemplates[*].spec.selector",
+        ".spec.volumeClaimTemplates[*].spec.volumeName",
     )
     controller = "statefulset-controller"
     rolls_out = True
@@ -138,15 +141,16 @@ class StatefulSetReader(ReplicaSetReader):
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Pods without devices are replicas of a service, if they start in order or keep data."""
-        _, spec, status = sections_of(manifest)
+        name, spec, status = sections_of(manifest)
         is_partial = spec.at("updateStrategy", "rollingUpdate").number("partition", 0) > 0
         is_parallel = spec.text("podManagementPolicy") == "Parallel"
         order = None if is_parallel else _ORDERED_READY
         facts = super().facts(manifest)
-        roles = (_with_claims(facts.roles[0], manifest["spec"]),)
-        may_be_gang = _uses_devices(roles[0]) or (is_parallel and roles == facts.roles)
+        role, pod = with_claims(facts.roles[0], spec), f"{name}-{{index}}"
+        may_be_gang = _uses_devices(role) or (is_parallel and role == facts.roles[0])
+        own = ("statefulset.kubernetes.io/pod-name", pod), ("apps.kubernetes.io/pod-index", "{index}")
         return facts._replace(
-            roles=roles,
+            roles=(role._replace(naming=PodNaming(pod, own)),),
             order=order,
             enough_to_work=None if may_be_gang else 1,
             revision="" if is_partial else status.text("updateRevision"),
@@ -170,15 +174,17 @@ def _uses_devices(role: PodRole) -> bool:
     )
 
 
-def _with_claims(role: PodRole, spec: Mapping[str, Any]) -> PodRole:
+def with_claims(role: PodRole, spec: Section) -> PodRole:
     """Each Pod gets its own claim for each of the volumeClaimTemplates, as for an ephemeral volume."""
-    claims = spec.get("volumeClaimTemplates")
+    claims = spec.fields.get("volumeClaimTemplates")
     if not claims or role.template is None:
         return role
     try:
         asked = {each["metadata"]["name"]: {"volumeClaimTemplate": {"spec": each["spec"]}} for each in claims}
     except (KeyError, TypeError) as error:
-        raise ValueError("spec.volumeClaimTemplates: each must have metadata.name and spec") from error
+        raise ValueError(
+            f"{dotted(spec.path)}.volumeClaimTemplates: each must have metadata.name and spec"
+        ) from error
     pod = role.template.get("spec") or {}
     volumes = [each for each in pod.get("volumes") or () if each.get("name") not in asked]
     volumes += ({"name": name, "ephemeral": claim} for name, claim in asked.items())

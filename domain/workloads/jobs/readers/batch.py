@@ -16,11 +16,12 @@ from ganger.domain.workloads.jobs.reader import (
     JobFacts,
     JobReader,
     OperatorStatus,
+    PodNaming,
     PodRole,
     Progress,
     is_active,
-    unfilled,
 )
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
 JOB_SPEC: Final = fields(
@@ -80,6 +81,12 @@ def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up:
     return max(0, pods_at_once(spec, succeeded, given_up) - sum(map(is_active, pods)))
 
 
+def naming_in_job(name: str, *, is_indexed: bool) -> PodNaming:
+    """Return how the Job `name` tells its Pods apart. Real names end in a random suffix."""
+    index = [("batch.kubernetes.io/job-completion-index", "{index}")] if is_indexed else []
+    return PodNaming(f"{name}-{{index}}", tuple(index))
+
+
 def _stated_minimum(spec: Section) -> int | None:
     """The minCount of a Job's own gang; None if it has none, or one that follows its parallelism."""
     is_stated = spec.at("scheduling", "schedulingPolicy", "gang").fields.get("minCount") is not None
@@ -117,9 +124,10 @@ class BatchJobReader(JobReader):
         suspended = spec.if_true("suspend")
         manager, ready = spec.manager(*self.managers), status.number("ready", 0)
         runs = OperatorStatus(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
+        role = spec.role("main", number, {}, {JOB_NAME: name, "job-name": name})
         is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(
-            (spec.role("main", number, {}, {JOB_NAME: name, "job-name": name}),),
+            (role._replace(naming=naming_in_job(name, is_indexed=spec.text("completionMode") == "Indexed")),),
             minimum=_stated_minimum(spec) if decides_own_group(manifest) else None,
             suspended=suspended,
             succeeded=status.condition(self.controller, *_SUCCEEDED),
@@ -150,15 +158,19 @@ class BatchJobReader(JobReader):
 class CronJobReader(JobReader):
     """A CronJob is judged by its Jobs that have not ended, else by its last one."""
 
-    declared = ReadKind(
-        Kind(name="CronJob", group="batch", versions=("v1",), plural="cronjobs", short=("cj",)),
-        fields(
-            spec=fields(
-                "schedule timeZone suspend concurrencyPolicy startingDeadlineSeconds",
-                jobTemplate=fields(spec=JOB_SPEC),
+    declared = with_unchecked(
+        ReadKind(
+            Kind(name="CronJob", group="batch", versions=("v1",), plural="cronjobs", short=("cj",)),
+            fields(
+                spec=fields(
+                    "schedule timeZone suspend concurrencyPolicy startingDeadlineSeconds",
+                    jobTemplate=fields(spec=JOB_SPEC),
+                ),
+                status=fields("lastScheduleTime lastSuccessfulTime", active=fields(names="name")),
             ),
-            status=fields("lastScheduleTime lastSuccessfulTime", active=fields(names="name")),
         ),
+        ".spec.jobTemplate.spec.scheduling.schedulingConstraints",
+        ".spec.jobTemplate.spec.scheduling.resourceClaims",
     )
     controller = "cronjob-controller"
     child_names = (("Job", r"(.+)-\d{8,}"),)  # with the minute for which it is made, counted from 1970
@@ -181,8 +193,7 @@ class CronJobReader(JobReader):
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         if not children:
-            active = list(filter(is_active, pods))  # in a copy of the cluster, it makes Pods without a Job
-            return () if has_last_run_succeeded(manifest) else unfilled(facts.roles, active)
+            return () if has_last_run_succeeded(manifest) else facts.roles
         if any(child.missing is None for child in children):
             return None
         number = sum(role.number for child in children for role in child.missing or ())

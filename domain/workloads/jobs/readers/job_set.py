@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
+from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
@@ -13,6 +14,7 @@ from ganger.domain.workloads.jobs.reader import (
     OperatorStatus,
     Order,
     OwnDomains,
+    PodNaming,
     PodRole,
     Progress,
     is_active,
@@ -21,9 +23,11 @@ from ganger.domain.workloads.jobs.readers.batch import (
     BY_NODE_SELECTOR,
     EXCLUSIVE_JOBS,
     JOB_SPEC,
+    naming_in_job,
     pods_at_once,
     pods_lacking,
 )
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields
 
 JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
@@ -31,35 +35,39 @@ _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
 FOLLOWERS: Final = "the other Pods of a Job are created when its first one has a node (exclusive-topology)"
 _JOB_KEY: Final = "jobset.sigs.k8s.io/job-key"
 _PRIORITY: Final = "jobset.sigs.k8s.io/priority"
-_PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
+PLACEMENT: Final = (EXCLUSIVE_JOBS, BY_NODE_SELECTOR)
+UNCHECKED_PATHS: Final = (".spec.volumeClaimPolicies", ".spec.replicatedJobs[*].template.spec.scheduling")
 
 
 class JobSetReader(JobReader):
     """A replicated job that waits until another is complete is not wanted before that."""
 
-    declared = ReadKind(
-        Kind(name="JobSet", group="jobset.x-k8s.io", versions=("v1alpha2",), plural="jobsets"),
-        fields(
-            spec=fields(
-                "suspend",
-                "managedBy",
-                replicatedJobs=fields(
-                    "replicas",
-                    "name",
-                    dependsOn=fields("status", "name"),
-                    template=fields(
-                        metadata=fields(annotations=fields("", " ".join(_PLACEMENT))), spec=JOB_SPEC
+    declared = with_unchecked(
+        ReadKind(
+            Kind(name="JobSet", group="jobset.x-k8s.io", versions=("v1alpha2",), plural="jobsets"),
+            fields(
+                spec=fields(
+                    "suspend",
+                    "managedBy",
+                    replicatedJobs=fields(
+                        "replicas",
+                        "name",
+                        dependsOn=fields("status", "name"),
+                        template=fields(
+                            metadata=fields(annotations=fields("", " ".join(PLACEMENT))), spec=JOB_SPEC
+                        ),
                     ),
+                    startupPolicy=fields("startupPolicyOrder"),
+                    failurePolicy=fields("maxRestarts"),
                 ),
-                startupPolicy=fields("startupPolicyOrder"),
-                failurePolicy=fields("maxRestarts"),
+                status=fields(
+                    "restarts", conditions=CONDITIONS, replicatedJobsStatus=fields("ready succeeded", "name")
+                ),
             ),
-            status=fields(
-                "restarts", conditions=CONDITIONS, replicatedJobsStatus=fields("ready succeeded", "name")
-            ),
+            annotations=PLACEMENT,
+            if_managed="ready",
         ),
-        annotations=_PLACEMENT,
-        if_managed="ready",
+        *UNCHECKED_PATHS,
     )
     controller = "jobset-controller"
     name_label = JOB_SET_NAME
@@ -85,11 +93,14 @@ class JobSetReader(JobReader):
                 unchecked.append(f"its replicated job {role} begins later (dependsOn), and was not checked")
             begun += jobs + succeeded.get(role, 0)
             pods = job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
+            pods = pods._replace(naming=_naming(f"{name}-{role}-{{unit}}", job))
             if topology := _exclusive_topology(Section(manifest), each):
                 domains = OwnDomains(
                     topology, _JOB_KEY, "Job", pods_at_once(job), f"{name}-{role}", _PRIORITY
                 )
                 pods = pods._replace(domains=domains)
+            if any(BY_NODE_SELECTOR in notes.fields for notes in _annotations_of(Section(manifest), each)):
+                unchecked.append(f"the nodes that its annotation {BY_NODE_SELECTOR} selects were not checked")
             roles.append(pods)
         manager = spec.manager(*self.managers)
         ready = sum(each.number("ready", 0) for each in status.each("replicatedJobsStatus"))
@@ -143,6 +154,13 @@ def is_refusal_of_follower(message: str) -> bool:
     return "follower pod node selector" in message or "leader pod not yet scheduled" in message
 
 
+def _naming(name: str, job: Section) -> PodNaming:
+    """Return how the Pods of the Jobs `name` are told apart. JobSet makes them indexed by default."""
+    naming = naming_in_job(name, is_indexed=job.text("completionMode") != "NonIndexed")
+    of_job = (JOB_NAME, name), ("job-name", name), ("jobset.sigs.k8s.io/job-index", "{unit}")
+    return naming._replace(labels=(*of_job, *naming.labels), size=pods_at_once(job))
+
+
 def _order(whole: Section, replicated: Sequence[Section]) -> Order | None:
     rule = "each replicated job is created when those before it are ready"
     if later := tuple(each.text("name") for each in replicated if each.each("dependsOn")):
@@ -157,10 +175,14 @@ def _order(whole: Section, replicated: Sequence[Section]) -> Order | None:
 
 def _exclusive_topology(whole: Section, replicated: Section) -> str:
     """The label of nodes by which JobSet's webhook keeps these Jobs apart; empty if it does not."""
-    places = (replicated.at("template", "metadata", "annotations"), whole.at("metadata", "annotations"))
+    places = _annotations_of(whole, replicated)
     if any(BY_NODE_SELECTOR in each.fields for each in places):
         return ""
     return next(filter(None, (each.text(EXCLUSIVE_JOBS) for each in places)), "")
+
+
+def _annotations_of(whole: Section, replicated: Section) -> tuple[Section, Section]:
+    return replicated.at("template", "metadata", "annotations"), whole.at("metadata", "annotations")
 
 
 def _key_of(job: JobChild) -> str:

@@ -14,14 +14,19 @@ from ganger.domain.workloads.jobs.reader import (
     OperatorStatus,
     Order,
     OwnDomains,
+    PodNaming,
     PodRole,
     Progress,
     is_active,
 )
+from ganger.domain.workloads.jobs.readers.apps import CLAIM_TEMPLATES, with_claims
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 
 LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
+_GROUP: Final = "leaderworkerset.sigs.k8s.io/group-index", "{unit}"
+_SIZE: Final = "leaderworkerset.sigs.k8s.io/size"
+_EXCLUSIVE_SUBGROUPS: Final = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"
 _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
 
@@ -51,12 +56,15 @@ class LeaderWorkerSetReader(JobReader):
             spec=fields(
                 "replicas startupPolicy",
                 leaderWorkerTemplate=fields(
-                    "size", leaderTemplate=Value.POD_TEMPLATE, workerTemplate=Value.POD_TEMPLATE
+                    "size",
+                    leaderTemplate=Value.POD_TEMPLATE,
+                    workerTemplate=Value.POD_TEMPLATE,
+                    volumeClaimTemplates=CLAIM_TEMPLATES,
                 ),
             ),
             status=fields(conditions=CONDITIONS),
         ),
-        annotations=(EXCLUSIVE_GROUPS,),
+        annotations=(EXCLUSIVE_GROUPS, _EXCLUSIVE_SUBGROUPS),
     )
     controller = "lws-controller"
     name_label = LEADER_WORKER_SET_NAME
@@ -74,7 +82,12 @@ class LeaderWorkerSetReader(JobReader):
         said = status.condition(self.controller, "Progressing")
         leader = group.role("leader", replicas, dict([_LEADER]), labels, of_leader)
         worker = group.role("worker", replicas * workers, {}, labels, "workerTemplate")
-        if topology := Section(manifest).at("metadata", "annotations").text(EXCLUSIVE_GROUPS):
+        of_workers = PodNaming(f"{name}-{{unit}}-{{index}}", (_GROUP, (_LEADER[0], "{index}")), workers, 1)
+        leader = _in_group(leader, group, PodNaming(f"{name}-{{unit}}", (_GROUP,), 1))
+        worker = _in_group(worker, group, of_workers)
+        notes = Section(manifest).at("metadata", "annotations")
+        by_subgroups = (f"its annotation {_EXCLUSIVE_SUBGROUPS} was not checked",)
+        if topology := notes.text(EXCLUSIVE_GROUPS):
             leader = leader._replace(domains=OwnDomains(topology, _GROUP_KEY, "group", 1, name))
             worker = worker._replace(domains=OwnDomains(topology, _GROUP_KEY, "group", workers, name))
         return JobFacts(
@@ -83,6 +96,7 @@ class LeaderWorkerSetReader(JobReader):
             order=_order(Section(manifest)),
             enough_to_work=1 + workers,
             operator_status=None if said is None else OperatorStatus(Progress.UNREADY, unready, said),
+            unchecked=by_subgroups if _EXCLUSIVE_SUBGROUPS in notes.fields else (),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
 
@@ -107,6 +121,16 @@ class LeaderWorkerSetReader(JobReader):
             leader._replace(number=(groups if leader.number else 0) - leaders),
             worker._replace(number=workers - (len(active) - leaders)),
         ]
+
+
+def _in_group(role: PodRole, group: Section, naming: PodNaming) -> PodRole:
+    """Add what the controller gives each Pod of a `group`: its claims, and the size of the group."""
+    template = Section(role.template or {}, role.path)
+    notes = {**template.at("metadata", "annotations").fields, _SIZE: str(group.number("size", 1))}
+    metadata = {**template.at("metadata").fields, "annotations": notes}
+    return with_claims(
+        role._replace(template={**template.fields, "metadata": metadata}, naming=naming), group
+    )
 
 
 def _order(whole: Section) -> Order | None:

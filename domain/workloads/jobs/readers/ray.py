@@ -21,6 +21,7 @@ from ganger.domain.workloads.jobs.reader import (
     unfilled,
 )
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
@@ -56,6 +57,17 @@ _SUBMIT: Final = {
     "name": "ray-job-submitter",
     "resources": {"requests": {"cpu": "500m", "memory": "200Mi"}, "limits": {"cpu": "1", "memory": "1Gi"}},
 }
+
+
+def _unchecked_below(cluster: str) -> list[str]:
+    """Return the paths below a `cluster` spec that add a claim, a head, a container or a rule for nodes."""
+    paths = (
+        "gcsFaultToleranceOptions.storage",
+        "gcsFaultToleranceOptions.activePassiveHeadOptions.enabled",
+        "historyServerOptions.collectorOptions",
+        "workerGroupSpecs[*].labelRefs",
+    )
+    return [f"{cluster}.{path}" for path in paths]
 
 
 def _of_ray(role: PodRole, *names: str) -> dict[str, Any]:
@@ -151,9 +163,12 @@ def _word(manifest: Mapping[str, Any]) -> OperatorStatus | None:
 
 
 class RayClusterReader(JobReader):
-    declared = ReadKind(
-        Kind(name="RayCluster", group="ray.io", versions=("v1",), plural="rayclusters"),
-        fields(spec=_CLUSTER_SPEC),
+    declared = with_unchecked(
+        ReadKind(
+            Kind(name="RayCluster", group="ray.io", versions=("v1",), plural="rayclusters"),
+            fields(spec=_CLUSTER_SPEC),
+        ),
+        *_unchecked_below(".spec"),
     )
     controller = "kuberay-operator"
     name_label = "ray.io/cluster"
@@ -186,7 +201,10 @@ class RayServiceReader(GeneralReader):
             spec=fields("suspend", rayClusterConfig=_CLUSTER_SPEC),
             status=fields("serviceStatus", conditions=CONDITIONS),
         )
-        super().__init__(general_kind("RayService", "ray.io", "v1")._replace(kept=kept), "kuberay-operator")
+        declared = general_kind("RayService", "ray.io", "v1")._replace(kept=kept)
+        super().__init__(
+            with_unchecked(declared, *_unchecked_below(".spec.rayClusterConfig")), "kuberay-operator"
+        )
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """Kueue suspends `rayClusterConfig`. Later, only the RayCluster says whether it is suspended."""
@@ -208,19 +226,24 @@ class RayServiceReader(GeneralReader):
 
 
 class RayJobReader(JobReader):
-    declared = ReadKind(
-        Kind(name="RayJob", group="ray.io", versions=("v1",), plural="rayjobs"),
-        fields(
-            spec=fields(
-                "suspend activeDeadlineSeconds submissionMode",
-                "managedBy",
-                rayClusterSpec=_CLUSTER_SPEC,
-                submitterPodTemplate=Value.POD_TEMPLATE,
-            ),
-            status=fields(
-                "jobStatus jobDeploymentStatus reason startTime endTime", "rayClusterName", message=Value.TEXT
+    declared = with_unchecked(
+        ReadKind(
+            Kind(name="RayJob", group="ray.io", versions=("v1",), plural="rayjobs"),
+            fields(
+                spec=fields(
+                    "suspend activeDeadlineSeconds submissionMode",
+                    "managedBy",
+                    rayClusterSpec=_CLUSTER_SPEC,
+                    submitterPodTemplate=Value.POD_TEMPLATE,
+                ),
+                status=fields(
+                    "jobStatus jobDeploymentStatus reason startTime endTime",
+                    "rayClusterName",
+                    message=Value.TEXT,
+                ),
             ),
         ),
+        *_unchecked_below(".spec.rayClusterSpec"),
     )
     controller = "kuberay-operator"
     name_label = _ORIGIN

@@ -12,6 +12,7 @@ import msgspec
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
@@ -48,6 +49,7 @@ _NUMBERS: Final = ("cores", "quantity", "instances", "initialExecutors", "minExe
 _NOT_READ: Final = re.compile(
     r"spark\.kubernetes\.(?:(?:driver|executor)\.)?(?:node\.selector|podTemplateFile|scheduler\.name)"
     r"|spark\.(?:driver|executor)\.(?:memoryOverheadFactor|pyspark\.memory|resource(?=\.(?!gpu\.).*\.amount))"
+    r"|spark\.kubernetes\.(?:driver|executor)\.volumes\.persistentVolumeClaim"
     r"|spark\.memory\.offHeap\.size"
 )
 
@@ -95,7 +97,7 @@ _AS_IN_A_POD: Final = (
     "affinity nodeSelector priorityClassName runtimeClassName schedulerName tolerations".split()
 )
 _POD: Final = fields(
-    "instances cores coreRequest coreLimit memory memoryOverhead",
+    "instances cores coreRequest coreLimit memory memoryLimit memoryOverhead",
     "serviceAccount priorityClassName runtimeClassName schedulerName",
     gpu=fields("quantity", "name"),
     labels=Value.LABELS,
@@ -106,6 +108,11 @@ _POD: Final = fields(
     securityContext=SECURITY_CONTEXT,
     podSecurityContext=SECURITY_CONTEXT,
 )
+_UNCHECKED: Final = (
+    ".spec.volumes[*].persistentVolumeClaim",
+    ".spec.volumes[*].ephemeral",
+    *(f".spec.{role}.{field}" for role in _ROLES for field in ("hostNetwork", "initContainers", "sidecars")),
+)
 _SIZE: Final = re.compile(r"(\d{1,12})(?:([kmgt])i?b?)?", re.IGNORECASE)
 _LEAST_OVERHEAD_MIB: Final = 384
 _RETRIES: Final = {
@@ -115,32 +122,35 @@ _RETRIES: Final = {
 
 
 class SparkApplicationReader(JobReader):
-    declared = ReadKind(
-        Kind(
-            name="SparkApplication",
-            group="sparkoperator.k8s.io",
-            versions=("v1beta2",),
-            plural="sparkapplications",
-            short=("sparkapp",),
-        ),
-        fields(
-            UNREAD,
-            spec=fields(
-                "type suspend memoryOverheadFactor",
-                "batchScheduler",
-                driver=_POD,
-                executor=_POD,
-                dynamicAllocation=fields("enabled initialExecutors minExecutors"),
-                restartPolicy=fields("type onFailureRetries onSubmissionFailureRetries"),
-                nodeSelector=Value.LABELS,
-                sparkConf=SPARK_CONF,
+    declared = with_unchecked(
+        ReadKind(
+            Kind(
+                name="SparkApplication",
+                group="sparkoperator.k8s.io",
+                versions=("v1beta2",),
+                plural="sparkapplications",
+                short=("sparkapp",),
             ),
-            status=fields(
-                "terminationTime executionAttempts submissionAttempts",
-                applicationState=fields("state", errorMessage=Value.TEXT),
+            fields(
+                UNREAD,
+                spec=fields(
+                    "type suspend memoryOverheadFactor",
+                    "batchScheduler",
+                    driver=_POD,
+                    executor=_POD,
+                    dynamicAllocation=fields("enabled initialExecutors minExecutors"),
+                    restartPolicy=fields("type onFailureRetries onSubmissionFailureRetries"),
+                    nodeSelector=Value.LABELS,
+                    sparkConf=SPARK_CONF,
+                ),
+                status=fields(
+                    "terminationTime executionAttempts submissionAttempts",
+                    applicationState=fields("state", errorMessage=Value.TEXT),
+                ),
             ),
+            derive=unread_properties,
         ),
-        derive=unread_properties,
+        *_UNCHECKED,
     )
     controller = "spark-operator"
     name_label = _NAME_LABEL
@@ -197,6 +207,8 @@ def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
         return PodRole(role, number, None, (), tuple(marks.items()))
     limits: dict[str, object] = {"memory": f"{_memory_mib(spec, pod)}Mi"}
     requests = {**limits, "cpu": pod.text("coreRequest") or str(pod.number("cores", 1))}
+    if pod.text("memoryLimit"):
+        limits["memory"] = f"{_mib(pod, 'memoryLimit')}Mi"
     if pod.text("coreLimit"):
         limits["cpu"] = pod.text("coreLimit")
     if (gpu := pod.at("gpu")).text("name"):

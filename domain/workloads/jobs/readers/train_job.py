@@ -1,28 +1,94 @@
-"""TrainJob. Source: Kubeflow Trainer 2, trainer.kubeflow.org/v1alpha1."""
+"""TrainJob and its runtimes. Source: Kubeflow Trainer 2.3, pkg/runtime.
+
+The controller takes the JobSet in the runtime, patches it, sets the size and the resources of its trainer,
+and creates it. It keeps a snapshot of the runtime. So once the JobSet exists, that alone tells the Pods.
+"""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, Final
 
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import sections_of
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, PodRole
-from ganger.domain.workloads.jobs.readers.job_set import JOB_SET_NAME
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields
+from ganger.domain.workloads.jobs.readers.job_set import (
+    JOB_SET_NAME,
+    PLACEMENT,
+    UNCHECKED_PATHS,
+    JobSetReader,
+)
+from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked
+from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields, merged_fields
+from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
+
+_GROUP: Final = "trainer.kubeflow.org"
+_ANCESTOR: Final = "trainer.kubeflow.org/trainjob-ancestor-step"
+_STEPS: Final = ("dataset-initializer", "model-initializer", "trainer")
+_NODE: Final = "node"
+"""The name of the trainer's container, and of the replicated job of MPI's workers."""
+_TRAINER_PORT: Final = 29500
+_MERGE_KEYS: Final = {
+    **dict.fromkeys(("containers", "initContainers", "replicatedJobs", "schedulingGates", "volumes"), "name"),
+    "ports": "containerPort",
+}
+
+_RUNTIME: Final = "runtime"
+"""The field in which a completed TrainJob has the spec of its runtime, or None if that does not exist."""
+
+_JOB_SET: Final = JobSetReader()
+_METADATA: Final = fields(annotations=fields("", " ".join(PLACEMENT)))
+_OF_STEPS: Final = fields(replicatedJobs=fields(template=fields(metadata=fields(labels=fields(_ANCESTOR)))))
+_PATCHED_JOBS: Final = fields(
+    names="name", template=fields(metadata=_METADATA, spec=fields(template=Value.POD_PATCH))
+)
+
+
+def _runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
+    plural = f"{name.lower()}s"
+    kind = Kind(name=name, group=_GROUP, versions=("v1alpha1",), plural=plural, namespaced=namespaced)
+    spec = fields(
+        mlPolicy=fields("numNodes", mpi=fields("runLauncherAsNode"), torch={}, jax={}, xgboost={}),
+        podGroupPolicy=fields(coscheduling={}),
+        template=fields(metadata=_METADATA, spec=merged_fields(_JOB_SET.declared.kept["spec"], _OF_STEPS)),
+    )
+    of_job_set = (f".spec.template{path}" for path in UNCHECKED_PATHS)
+    unchecked = ".spec.mlPolicy.flux", ".spec.podGroupPolicy.volcano", *of_job_set
+    return with_unchecked(ReadKind(kind, fields(spec=spec)), *unchecked)
+
+
+_CLUSTER_RUNTIME: Final = _runtime_kind("ClusterTrainingRuntime", namespaced=False)
 
 
 class TrainJobReader(JobReader):
-    """Its templates are in a runtime, which is not read. So only its JobSet tells which Pods it wants."""
-
-    declared = ReadKind(
-        Kind(name="TrainJob", group="trainer.kubeflow.org", versions=("v1alpha1",), plural="trainjobs"),
-        fields(
-            spec=fields(
-                "suspend", "managedBy", runtimeRef=fields("kind", "name"), trainer=fields("numNodes")
+    declared = with_unchecked(
+        ReadKind(
+            Kind(name="TrainJob", group=_GROUP, versions=("v1alpha1",), plural="trainjobs"),
+            fields(
+                spec=fields(
+                    "suspend",
+                    "managedBy",
+                    runtimeRef=fields("apiGroup kind", "name"),
+                    trainer=fields(
+                        "numNodes",
+                        "image",
+                        resourcesPerNode=fields(requests=Value.AMOUNTS, limits=Value.AMOUNTS),
+                    ),
+                    annotations=_METADATA["annotations"],
+                    runtimePatches=fields(
+                        trainingRuntimeSpec=fields(
+                            template=fields(metadata=_METADATA, spec=fields(replicatedJobs=_PATCHED_JOBS))
+                        )
+                    ),
+                ),
+                status=fields(conditions=CONDITIONS),
             ),
-            status=fields(conditions=CONDITIONS),
         ),
-    )
+        ".spec.podSpecOverrides",
+        ".spec.podTemplateOverrides",
+    )  # the patches of versions 2.0 and 2.1
+    named_kinds = (_CLUSTER_RUNTIME, _runtime_kind("TrainingRuntime", namespaced=True))
     controller = "trainjob-controller"
     name_label = JOB_SET_NAME
     child_names = (("JobSet", "(.+)"),)
@@ -30,21 +96,133 @@ class TrainJobReader(JobReader):
     is_managed_by_kueue = True
     returns_quota_early = True
 
+    def completed(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
+        ref = _runtime_of(manifest)
+        kind = next(
+            (each for each in self.named_kinds if each.name == f"{ref.kind}.{_group_of(manifest)}"), None
+        )
+        if kind is None or not ref.name or not is_kind_read(state, kind, ref.namespace):
+            return manifest
+        if (runtime := object_of(state, kind, ref.key)) is None:
+            return {**manifest, _RUNTIME: None}
+        if manifest.get(UNCHECKED):
+            return manifest  # patches that are not evaluated can also make its Pods fit
+        unchecked = [f"{path} of its {ref.kind}" for path in runtime.get(UNCHECKED) or ()]
+        return {**manifest, _RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
+
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         _, spec, status = sections_of(manifest)
-        return JobFacts(
-            (PodRole("node", spec.at("trainer").number("numNodes", 1), None),),
+        facts = JobFacts(
+            (PodRole(_NODE, spec.at("trainer").number("numNodes", 1), None),),
             suspended=spec.if_true("suspend"),
             succeeded=status.condition(self.controller, "Complete"),
             failed=status.condition(self.controller, "Failed"),
             manager=spec.manager(*self.managers),
-            unchecked=("the templates of its Pods are in its runtime, which was not read",),
         )
+        if _RUNTIME not in manifest:
+            unread = "the templates of its Pods are in its runtime, which was not read"
+            return facts._replace(unchecked=() if manifest.get(UNCHECKED) else (unread,))
+        if manifest[_RUNTIME] is None:
+            return facts._replace(absent=_runtime_of(manifest))
+        try:
+            inner = _JOB_SET.facts(_job_set_of(manifest))
+        except ValueError as error:
+            raise ValueError(f"in the JobSet of its runtime, {error}") from None
+        is_gang = "coscheduling" in Section(manifest).at(_RUNTIME, "spec", "podGroupPolicy").fields
+        circle = "its PodGroup needs all its Pods at once, but some are created only when others run"
+        return facts._replace(
+            roles=_without_paths(inner.roles),
+            order=inner.order,
+            makes={**inner.makes, _JOB_SET.declared.name: 1},
+            unchecked=(*inner.unchecked, *([circle] if is_gang and inner.order else ())),
+        )
+
+    def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
+        return _JOB_SET.reserved(_job_set_of(manifest), facts) if manifest.get(_RUNTIME) else facts.roles
 
     def missing(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         for child in children:
             if child.missing is not None:
-                return [role._replace(path=()) for role in child.missing]
+                return _without_paths(child.missing)
         return super().missing(manifest, facts, pods, children)
+
+
+def _without_paths(roles: Sequence[PodRole]) -> tuple[PodRole, ...]:
+    return tuple(role._replace(path=()) for role in roles)
+
+
+def _group_of(train_job: Mapping[str, Any]) -> str:
+    return Section(train_job).at("spec", "runtimeRef").text("apiGroup") or _GROUP
+
+
+def _runtime_of(train_job: Mapping[str, Any]) -> Ref:
+    named = Section(train_job).at("spec", "runtimeRef")
+    kind = named.text("kind") or _CLUSTER_RUNTIME.kind.name
+    namespace = Section(train_job).at("metadata").text("namespace")
+    return Ref(kind, "" if kind == _CLUSTER_RUNTIME.kind.name else namespace, named.text("name"))
+
+
+def _job_set_of(train_job: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the JobSet that the controller makes of a completed TrainJob."""
+    name, spec, _ = sections_of(train_job)
+    runtime = Section(train_job).at(_RUNTIME, "spec")
+    template = _patched(
+        runtime.at("template").fields, {"metadata": {"annotations": spec.at("annotations").fields}}
+    )
+    for patch in spec.each("runtimePatches"):
+        template = _patched(template, patch.at("trainingRuntimeSpec", "template").fields)
+    jobs, policy = Section(template).at("spec").required("replicatedJobs"), runtime.at("mlPolicy")
+    plain = [each.text("name") for each in jobs if not _step_of(each)]
+    workers = _NODE if _NODE in plain else next(iter(plain), "")  # redaction changes the name
+    sized = [
+        _patched(
+            each.fields, _sizing(each, spec.at("trainer"), policy, is_worker=each.text("name") == workers)
+        )
+        for each in jobs
+    ]
+    whole: dict[str, Any] = _patched(
+        template, {"metadata": {"name": name}, "spec": {"replicatedJobs": sized}}
+    )
+    return whole
+
+
+def _step_of(job: Section) -> str:
+    return job.at("template", "metadata", "labels").text(_ANCESTOR)
+
+
+def _sizing(job: Section, trainer: Section, policy: Section, *, is_worker: bool) -> dict[str, Any]:
+    """Return the patch by which a replicated `job` gets its size, and its container that of the `trainer`."""
+    is_trainer, is_mpi = _step_of(job) == "trainer", "mpi" in policy.fields
+    launcher_is_node = bool(policy.at("mpi").if_true("runLauncherAsNode"))
+    size = job.at("template", "spec").number("parallelism", 1)
+    if is_trainer and policy.fields:
+        size = policy.number("numNodes", 1)
+    if (nodes := trainer.number("numNodes", None)) is not None and (is_worker if is_mpi else is_trainer):
+        size = max(nodes - 1, 1) if launcher_is_node else nodes
+    names = [
+        each.text("name") for each in job.at("template", "spec", "template", "spec").required("containers")
+    ]
+    container: dict[str, Any] = {"name": _NODE if _NODE in names else names[0]}
+    if is_trainer or (is_worker and launcher_is_node):
+        container["resources"] = trainer.at("resourcesPerNode").fields
+    if is_trainer and trainer.text("image"):
+        container["image"] = trainer.text("image")
+    if is_trainer and policy.fields.keys() & {"torch", "jax", "xgboost"}:
+        container["ports"] = [{"containerPort": _TRAINER_PORT}]
+    spec = {"parallelism": size, "completions": size, "template": {"spec": {"containers": [container]}}}
+    return {"template": {"spec": spec}} | ({"replicas": 1} if _step_of(job) in _STEPS else {})
+
+
+def _patched(value: Any, patch: Any, field: str = "") -> Any:
+    """Return `value`, which is in `field`, after a strategic merge patch."""
+    if isinstance(value, Mapping) and isinstance(patch, Mapping):
+        return {**value, **{name: _patched(value.get(name), each, name) for name, each in patch.items()}}
+    if (key := _MERGE_KEYS.get(field)) is None or value is None:
+        return patch
+    items = {str(each.fields.get(key)): each.fields for each in Section({field: value}).each(field)}
+    for each in Section({field: patch}).each(field):
+        name = str(each.fields.get(key))
+        items[name] = _patched(items.get(name), each.fields)
+    return list(items.values())

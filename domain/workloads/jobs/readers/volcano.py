@@ -8,27 +8,37 @@ from typing import Any
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, Order, PodRole
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 
 
 class VolcanoJobReader(JobReader):
-    declared = ReadKind(
-        Kind(
-            name="Job", group="batch.volcano.sh", versions=("v1alpha1",), plural="jobs", short=("vcjob", "vj")
-        ),
-        fields(
-            spec=fields(
-                "minAvailable",
-                "schedulerName priorityClassName",
-                tasks=fields(
-                    "replicas minAvailable",
-                    "name",
-                    dependsOn=fields(names="name"),
-                    template=Value.POD_TEMPLATE,
-                ),
+    declared = with_unchecked(
+        ReadKind(
+            Kind(
+                name="Job",
+                group="batch.volcano.sh",
+                versions=("v1alpha1",),
+                plural="jobs",
+                short=("vcjob", "vj"),
             ),
-            status=fields(state=fields("phase reason lastTransitionTime", message=Value.TEXT)),
+            fields(
+                spec=fields(
+                    "minAvailable",
+                    "schedulerName priorityClassName",
+                    tasks=fields(
+                        "replicas minAvailable",
+                        "name",
+                        dependsOn=fields(names="name"),
+                        template=Value.POD_TEMPLATE,
+                    ),
+                ),
+                status=fields(state=fields("phase reason lastTransitionTime", message=Value.TEXT)),
+            ),
         ),
+        ".spec.volumes",
+        ".spec.tasks[*].partitionPolicy",
+        ".spec.tasks[*].topologyPolicy",
     )
     controller = "vc-controller-manager"
     name_label = "volcano.sh/job-name"

@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.advising.unread_kinds import how_to_get, refused_kind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Topic
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.why.case.case import Case
@@ -86,3 +86,27 @@ class ManagedElsewhereCheck(Check):
             ),
             not_judged=("managedBy",),
         )
+
+
+class ObjectMissingCheck(Check):
+    """A job names an object that has the templates of its Pods, and that does not exist."""
+
+    codes = ("controller.objectMissing",)
+
+    def run(self, case: Case) -> Iterator[Finding]:
+        for part, facts in going_parts(case):
+            if (ref := facts.absent) is not None:
+                advice = (
+                    "create ",
+                    ref,
+                    ", or submit ",
+                    part.ref,
+                    " with the kind and name of one that exists",
+                )
+                yield Finding(
+                    code=self.codes[0],
+                    status=Effect.BLOCKS,
+                    summary=(ref, " does not exist"),
+                    clauses=(("the job takes the templates of its Pods from that object",),),
+                    remedies=(Remedy(kind="createObject", phrase=advice, subjects=(ref.subject,)),),
+                )
