@@ -13,7 +13,7 @@ from ganger.testing.manifests import node, pod
 from ganger.whatif.applying import apply_any
 from ganger.whatif.whatif import whatif
 from support.objects.busy_clusters import BusyCluster, busy_clusters
-from support.objects.sample_jobs import SAMPLES
+from support.objects.sample_jobs import OWN_KIND, SAMPLES
 from support.questions.asking import answer
 from support.running.observed import added, observed
 from support.suite.rounds import rounds
@@ -72,7 +72,9 @@ def nodes_to_add(told):
     return {each.for_job for each in told.would_help if each.kind == "addNodes" and each.proved}
 
 
-@pytest.mark.parametrize("kind", sorted({each.declared.name for each in READERS} - WITHOUT_TEMPLATES))
+@pytest.mark.parametrize(
+    "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
+)
 @settings(max_examples=rounds(1, ci=4), deadline=None)
 @given(size=st.integers(2, 6), gpus=st.sampled_from([4, 8]), nodes=st.integers(1, 3))
 @example(size=3, gpus=8, nodes=2)

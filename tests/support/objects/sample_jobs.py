@@ -148,7 +148,23 @@ def app_wrapper(size, gpus):
     return above(made("AppWrapper", components=[{"template": wrapped}]), job_set(size, gpus))
 
 
+OWN_KIND = "ElasticJob.elastic.example.com"
+
+
+def own_kind(size, gpus):
+    """A kind that its user declares."""
+    role = {"path": ".spec.replicaSpecs.*", "replicas": ".replicas", "template": ".template"}
+    spec = {"kind": "ElasticJob", "versions": ["v1"], "roles": [role]}
+    declaration = thing(
+        "JobKind", "elasticjobs.elastic.example.com", api="ganger.dev/v1", namespace="", spec=spec
+    )
+    workers = {"worker": {"replicas": size, "template": template_of(gpus)}}
+    job = thing("ElasticJob", "train", api="elastic.example.com/v1", spec={"replicaSpecs": workers})
+    return SampleJob([declaration, job], with_own_pods(job, size, gpus, "train-worker").children)
+
+
 SAMPLES = {
+    OWN_KIND: own_kind,
     "AppWrapper.workload.codeflare.dev": app_wrapper,
     "CronJob.batch": cron_job,
     "Deployment.apps": deployment,

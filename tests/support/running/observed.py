@@ -73,8 +73,8 @@ def observed(folder: Path, changes: Iterable[Change], *, listed: bool = False) -
     clock = VirtualClock(0)
     with closing(open_new_store(folder / "log.db")) as store:
         cluster = Cluster.open(store, "observed", clock=clock)
-        with opened_source(file, file.name, Tally()) as source:
-            assert follow(cluster, clock, [source]) == []
+        with opened_source(file, file.name, tally := Tally()) as source:
+            assert follow(cluster, clock, [source], declarations=tally.declarations) == []
         yield cluster
 
 
