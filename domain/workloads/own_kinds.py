@@ -48,6 +48,9 @@ def _check_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
     for other, rule in taken:
         if other.singular == kind.singular:
             raise ValueError(f'spec.kind: Invalid value: "{kind.name}": a kind with this name {rule}')
+    if "." not in kind.group:
+        rule = "must be the name of a CRD, whose API group has a dot"
+        raise ValueError(f'metadata.name: Invalid value: "{kind.resource}": {rule}')
     if is_read(kind.group, kind.name) or is_confidential(kind.name):
         rule = "ganger never reads Secrets or ConfigMaps" if is_confidential(kind.name) else "it is built in"
         raise ValueError(f'spec.kind: Invalid value: "{kind.name}": {rule}')

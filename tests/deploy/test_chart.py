@@ -11,13 +11,16 @@ from typing import Any
 import pytest
 import yaml
 
+from ganger.cli.files import read_kinds
 from ganger.cli.policies import config_in_file
 from ganger.domain.admission.configuration.policy import written_policy
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
 from ganger.domain.log.scheduler_version import VERSION
+from ganger.domain.workloads.own_kinds import as_manifest
 from support.api_servers.real_api_server import needs_assets
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.deployed import POSTGRESQL, REPO, SCHEDULER, deployed, kustomized
+from support.objects.own_kinds import ELASTIC_KIND
 
 pytestmark = [
     pytest.mark.processes,
@@ -153,6 +156,23 @@ def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: 
     (tmp_path / name).write_text(text)
     assert written_policy(config_in_file(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
     assert _pod(_rendered({"policy": SETTINGS | {"holdAfter": "2h"}}), "scheduler") != pod
+
+
+@pytest.mark.parametrize("mode", ["scheduler", "recorder"])
+@pytest.mark.parametrize("kinds", [[], [ELASTIC_KIND]], ids=["none", "one"])
+def test_own_kinds_are_read_from_a_file_and_may_be_watched(tmp_path: Path, mode: str, kinds: Any) -> None:
+    plain, objects = _rendered({"mode": mode}), _rendered({"mode": mode, "kinds": kinds})
+    pod = _pod(objects, mode)
+    (container,) = pod["spec"]["containers"]
+    (volume,) = [each for each in pod["spec"]["volumes"] if "configMap" in each]
+    (folder,) = [each["mountPath"] for each in container["volumeMounts"] if each["name"] == volume["name"]]
+    ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
+    assert f"--kinds={folder}/{name}" in container["args"]
+    (tmp_path / name).write_text(text)
+    assert list(map(as_manifest, read_kinds([str(tmp_path / name)]))) == kinds
+    rule = {"apiGroups": ["elastic.example.com"], "resources": ["elasticjobs"], "verbs": ["list", "watch"]}
+    role = "ClusterRole/ganger-recorder"
+    assert objects[role]["rules"] == plain[role]["rules"] + [rule] * len(kinds)
 
 
 def test_a_scheduler_alone_with_a_secret_that_exists() -> None:

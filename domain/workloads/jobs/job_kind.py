@@ -41,7 +41,7 @@ _TEXT_FIELDS: Final = {
 _NO_TEXT: Final[Fields] = {}
 """Keeps a number or a boolean, and empties any text."""
 _DNS_LABEL: Final = r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
-_CRD_NAME: Final = re.compile(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL}){{2,8}}")
+_CRD_NAME: Final = re.compile(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL}){{1,8}}")
 
 _Word = Annotated[str, msgspec.Meta(pattern=rf"^{_DNS_LABEL}\Z")]
 _LabelKey = Annotated[str, msgspec.Meta(pattern=r"^(?:[-a-z0-9.]{1,253}/)?[-\w.]{1,63}\Z")]
@@ -175,8 +175,9 @@ def kept_fields_of(spec: JobKindSpec) -> Fields:
             steps = own[1:] if own[0] == ROOT else (*start, *own)
             if steps[0] not in ("spec", "status"):
                 raise ValueError("must begin with .spec or .status")
-            if value is not None:
-                _add_field(kept, [step for step in steps if step != EACH_ITEM], value)
+            if field.endswith(".name") and EACH_VALUE in steps:
+                raise ValueError("must be left out after .*, which could lead to text with secrets")
+            _add_field(kept, [step for step in steps if step != EACH_ITEM], value)
         except ValueError as error:
             raise ValueError(f'{field}: Invalid value: "{path:.80}": {error}') from None
     shared: Fields = _with_wildcards_shared(kept)
@@ -211,7 +212,7 @@ def _checked_steps(path: str, field: str) -> Steps:
     steps = steps_of(path)
     if field != "path" and (EACH_VALUE in steps or EACH_ITEM in steps):
         raise ValueError("must lead to one field: only the path of a role may have .* or [*]")
-    if ".*.*" in path.replace(EACH_ITEM, "") or path.removeprefix(ROOT).startswith((".*", "[*]")):
+    if re.search(r"(?:^|[$\]*])\.\*|(?:^|[$\]])\[", path):
         raise ValueError(".* and [*] must follow the name of a field")
     if private := next(filter(_PRIVATE.search, steps), None):
         raise ValueError(f"must not lead through {private}, which can have secrets")
@@ -222,14 +223,15 @@ def _checked_steps(path: str, field: str) -> Steps:
     return steps
 
 
-def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value) -> None:
+def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value | None) -> None:
+    """Keep `value` at `steps`. With None, that is an object whose fields other paths add."""
     *above, last = steps
-    for step in above:
+    for step in steps if value is None else above:
         inner = kept.setdefault(step, {})
         if inner is _NO_TEXT or isinstance(inner, Value):
             raise ValueError(f"must not lead into {step}, at which another path ends")
         kept = inner
-    if kept.setdefault(last, value) is not value:
+    if value is not None and kept.setdefault(last, value) is not value:
         raise ValueError(f"another path reads {last} in another way")
 
 

@@ -154,7 +154,8 @@ class _Latest(dict[str, _T]):
 class FollowedObjects:
     """The objects of a cluster, as far as its audit log has shown them."""
 
-    def __init__(self) -> None:
+    def __init__(self, resources: Mapping[tuple[str, str], str] = RESOURCES) -> None:
+        self._resources = resources
         self._known: dict[Place, _Followed] = {}
         self._early: _Latest[list[AuditedRequest]] = _Latest()
         """The newest few requests about objects that are not known, by uid."""
@@ -164,7 +165,7 @@ class FollowedObjects:
         """By `namespace/prefix`."""
 
     def observe(self, request: AuditedRequest) -> Iterator[_Seen]:
-        """What came of `request`, which was carried out and is about one of `RESOURCES`."""
+        """What came of `request`, which was carried out and is about one of its `resources`."""
         place = Place(request.api_group, request.resource, request.namespace, request.name)
         try:
             for where, seen in self._observed(place, request):
@@ -177,7 +178,7 @@ class FollowedObjects:
         except UNREADABLE:
             if request.answer != NONE:  # the observer says what is wrong with it
                 body = bytes(request.answer)
-                yield place, Observation("MODIFIED", place.api_group, RESOURCES[place[:2]], body)
+                yield place, Observation("MODIFIED", place.api_group, self._resources[place[:2]], body)
 
     def _observed(self, place: Place, request: AuditedRequest) -> Iterator[_Seen]:
         answer = msgspec.json.decode(request.answer, type=_Answer | None)
@@ -258,7 +259,7 @@ class FollowedObjects:
         with suppress(msgspec.ValidationError):
             now = now._replace(body=_kept(place, now))
             self._known[place] = now
-        return place, Observation("MODIFIED", place.api_group, RESOURCES[place[:2]], now.body)
+        return place, Observation("MODIFIED", place.api_group, self._resources[place[:2]], now.body)
 
     def _many_deleted(self, request: AuditedRequest, answer: _Answer | None) -> Iterator[_Seen]:
         """The deletion of all objects of a kind in a namespace, or of those that the answer lists."""
@@ -273,7 +274,7 @@ class FollowedObjects:
 
     def _gone(self, place: Place) -> _Seen:
         body = self._known.pop(place).body
-        return place, Observation("DELETED", place.api_group, RESOURCES[place[:2]], body)
+        return place, Observation("DELETED", place.api_group, self._resources[place[:2]], body)
 
 
 def _after(body: dict[str, Any], request: AuditedRequest, sent: dict[str, Any]) -> dict[str, Any] | None:

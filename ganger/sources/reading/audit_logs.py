@@ -39,18 +39,18 @@ class AuditLog:
 
 
 @contextmanager
-def opened_audit_log(entries: Iterable[bytes], name: str) -> Iterator[AuditLog]:
+def opened_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = ()) -> Iterator[AuditLog]:
     """The audit log in `entries`, which messages call `name`. It is read to its end first.
 
     Raises BadRequest if it is of several clusters, or has nothing about scheduling.
     """
-    omissions = Omissions()
+    omissions, resources = Omissions(), RESOURCES | {(kind.group, kind.plural): kind.name for kind in own}
     clusters: set[str] = set()
     with RequestsByTime() as requests:
         for request in chain.from_iterable(map(requests_in, entries)):
             if request is None:
                 omissions.cut_off()
-            elif _is_told(request):
+            elif (request.api_group, request.resource) in resources and _is_told(request):
                 requests.add(request)
                 if (request.api_group, request.resource) in OF_SCHEDULING:
                     omissions.count(request)
@@ -61,7 +61,7 @@ def opened_audit_log(entries: Iterable[bytes], name: str) -> Iterator[AuditLog]:
             raise BadRequest(
                 f"{name} is of {len(clusters)} clusters: {named(sorted(clusters))}. Export one alone"
             )
-        objects = FollowedObjects()
+        objects = FollowedObjects(resources)
         observed = (
             (request.at, place, seen) for request in requests for place, seen in objects.observe(request)
         )
@@ -69,11 +69,11 @@ def opened_audit_log(entries: Iterable[bytes], name: str) -> Iterator[AuditLog]:
 
 
 def _is_told(request: AuditedRequest) -> bool:
-    """Whether a request has changed something that is read. A token or a scale is another object."""
+    """Whether a request has changed its object. A token or a scale is another object."""
     about = (request.api_group, request.resource)
     if about not in OF_SCHEDULING and request.subresource not in ("", "status"):
         return False
-    return request.carried_out and request.verb in _WRITES and about in RESOURCES
+    return request.carried_out and request.verb in _WRITES
 
 
 # What an audit log leaves out, in sentences for people.

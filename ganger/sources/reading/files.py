@@ -330,7 +330,9 @@ def _audit_log_in(saved: Saved) -> bytes | None:
 def _audited(entries: Iterable[bytes], name: str, tally: Tally, opened: ExitStack) -> Source:
     from ganger.sources.reading.audit_logs import opened_audit_log
 
-    log = opened.enter_context(opened_audit_log(entries, name))
+    log = opened.enter_context(
+        opened_audit_log(entries, name, (each.job_kind for each in tally.declarations))
+    )
     return Source("audit", _in_requests(log, name, tally), log.lacks)
 
 

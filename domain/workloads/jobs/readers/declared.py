@@ -73,7 +73,14 @@ class DeclaredReader(JobReader):
             manager=manager,
             order=Order(rule, later) if later else None,
             operator_status=OperatorStatus(Progress.RUNS, "its condition Running is True") if runs else None,
-            unchecked=tuple(f"the path {path} of its JobKind finds no role in it" for path in not_found),
+            unchecked=(
+                *(f"the path {path} of its JobKind finds no role in it" for path in not_found),
+                *(
+                    f"the path {each.declaration.template} of its JobKind finds no template for {each.pods.name}"
+                    for each in found
+                    if each.pods.template is None and each.pods.number
+                ),
+            ),
         )
         if self._general is None:
             return facts._replace(

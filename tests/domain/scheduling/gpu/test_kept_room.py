@@ -1,11 +1,16 @@
 """Rules 5 and 8 of the policy gpu: room for members that are expected, and one rack."""
 
+import msgspec
 import pytest
 
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import FOLLOWERS, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
+from ganger.domain.workloads.jobs.job_kind import read_job_kind
+from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
+from ganger.domain.workloads.jobs.summaries import read_job
 from ganger.testing.manifests import group, node, pod
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
+from support.objects.own_kinds import ELASTIC_KIND, elastic_job
 from support.objects.services import observe
 
 
@@ -59,6 +64,33 @@ def test_none_is_kept_while_its_job_only_waits_for_finalizers(metadata, taken):
     cluster.submit(job("other", 8, runs=600)).end("g-1")
     observe(cluster, "Job", {"parallelism": 2}, **metadata)
     assert cluster.run(0).node_of("other") == taken
+
+
+def _ended(condition):
+    return {"status": {"conditions": [{"type": condition, "status": "True"}]}}
+
+
+@pytest.mark.parametrize(
+    ("changed", "is_kept"),
+    [({}, True), (_ended("SuccessCriteriaMet"), False), (_ended("FailureTarget"), False)],
+)
+def test_room_of_all_members_is_kept_until_their_job_has_ended(changed, is_kept):
+    cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2, labels={"batch.kubernetes.io/job-name": "web"}))
+    observe(cluster, "Job", {"parallelism": 2}, **changed)
+    cluster.submit(job("other", 8, runs=600)).end("g-0").end("g-1")
+    assert (cluster.run(0).node_of("other") is None) == is_kept
+
+
+@pytest.mark.parametrize(("suspend", "is_kept"), [(False, True), (True, False)])
+def test_room_of_all_members_is_kept_for_a_job_of_a_declared_kind(suspend, is_kept):
+    cluster = GpuCluster(*nodes(2)).submit(job("g", 8, 2, labels={"example.com/job": "wren"}))
+    reader = DeclaredReader(read_job_kind(ELASTIC_KIND))
+    body = read_job(reader, msgspec.json.encode(elastic_job("wren", 2, suspend=suspend))).body
+    cluster.append(
+        ev.ObjectObserved(key="default/wren", kind=reader.declared.name, object=msgspec.Raw(body), uid="u")
+    )
+    cluster.submit(job("other", 8, runs=600)).end("g-0").end("g-1")
+    assert (cluster.run(0).node_of("other") is None) == is_kept
 
 
 def test_none_is_kept_if_the_successor_came_before_the_member_had_ended():

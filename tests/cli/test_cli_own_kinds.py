@@ -1,0 +1,115 @@
+"""One file adds a kind of job to every command."""
+
+import json
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+import ganger as library
+from ganger.domain.kube.kinds import NODE, Kind
+from support.api_servers.changing_api_server import ChangingApiServer
+from support.api_servers.scripted_api_server import write_kubeconfig
+from support.commands.record_process import RecordProcess
+from support.objects.build import node
+from support.objects.own_kinds import ELASTIC_KIND_TEXT, SECRET, elastic_job, kind_with
+from support.stores.growing import wait_for
+
+ELASTIC = Kind(name="ElasticJob", group="elastic.example.com", versions=("v1alpha1",), plural="elasticjobs")
+KINDS = ("--kinds", "kinds.yaml")
+NODES = [node(name, gpu=8) for name in ("n1", "n2")]
+SUSPENDED = elastic_job("wren", 2, suspend=True, paused=False, password=SECRET)
+
+
+def write(name, *objects):
+    Path(name).write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+    return name
+
+
+@pytest.fixture(autouse=True)
+def files(folder):
+    Path("kinds.yaml").write_text(ELASTIC_KIND_TEXT)
+    write("cluster.json", *NODES, SUSPENDED)
+
+
+@pytest.fixture
+def server():
+    with ChangingApiServer().running() as server:
+        server.kinds.append(ELASTIC)
+        for each in NODES:
+            server.put(NODE, each)
+        server.put(ELASTIC, SUSPENDED)
+        yield server
+
+
+def knows_its_pods(result):
+    return "it is suspended" in result.out and "2 wanted" in result.out
+
+
+def test_why_knows_the_kind_by_flag_variable_or_argument(ganger, monkeypatch):
+    asked = ("why", "elasticjob/wren", "-f", "cluster.json")
+    assert not knows_its_pods(ganger(*asked))
+    assert knows_its_pods(ganger(*asked, *KINDS))
+    assert library.open("cluster.json", kinds="kinds.yaml").why("wren").job.wanted == 2
+    monkeypatch.setenv("GANGER_KINDS", "kinds.yaml")
+    assert knows_its_pods(ganger(*asked))
+
+
+@pytest.mark.parametrize(("workers", "code", "text"), [(2, 0, "would start"), (3, 1, "1 of its 3 Pods")])
+@pytest.mark.parametrize("source", ["file", "store"])
+def test_whatif_makes_its_pods(ganger, source, workers, code, text):
+    ganger("apply", "-f", write("nodes.json", *NODES))
+    asked = ("whatif", "-f", write("job.json", elastic_job("new", workers)), "--require-start")
+    asked += ("--from", "cluster.json") if source == "file" else ()
+    assert ganger(*asked).code == 2
+    result = ganger(*asked, *KINDS)
+    assert (result.code, text in result.out, "JobKind" in result.out) == (code, True, False)
+
+
+def test_whatif_names_a_path_that_finds_no_role(ganger):
+    job = {**elastic_job("new", 1), "spec": {"size": 1}}
+    result = ganger(
+        "whatif", "-f", write("job.json", job), "--from", "cluster.json", "--require-start", *KINDS
+    )
+    assert (result.code, ".spec.replicaSpecs.*" in result.out) == (2, True)
+
+
+def test_whatif_deletes_such_a_job(ganger):
+    result = ganger("whatif", "--delete", "elasticjob/wren", "--from", "cluster.json", *KINDS)
+    assert "ElasticJob/default/wren deleted" in result.out
+
+
+def test_a_bad_file_is_named_with_field_and_rule(ganger):
+    error = ganger.error("why", "-f", "cluster.json", "--kinds", write("bad.json", kind_with(role=[])))
+    assert "bad.json" in error
+    assert "spec.role: Forbidden: unknown field" in error
+
+
+def test_a_dump_has_the_declaration_and_no_secret(ganger, server, folder):
+    assert (
+        ganger("dump", "--kubeconfig", str(write_kubeconfig(folder, server.url)), "-o", "d.json", *KINDS).code
+        == 0
+    )
+    assert SECRET not in Path("d.json").read_text()
+    assert knows_its_pods(ganger("why", "wren", "-f", "d.json"))
+
+
+def test_a_record_needs_no_file_afterwards_and_follows_a_changed_one(ganger, server, folder):
+    with closing(RecordProcess(server.url, "ganger.db", folder)) as recorder:
+        recorder.start(*KINDS)
+        wait_for(lambda: knows_its_pods(ganger("why", "elasticjob/wren")))
+        recorder.stop()
+        (row,) = json.loads(ganger("report", "--by", "job", "-o", "json").out)["rows"]
+        assert "wren" in json.dumps(row)
+        assert ganger("replay").code == 0
+        assert SECRET not in ganger("log", "export").out
+        assert "lastic" not in ganger("log", "export", "--redact").out
+
+        recorder.start()
+        server.put(ELASTIC, elastic_job("lark", 2, suspend=True))
+        wait_for(lambda: knows_its_pods(ganger("why", "elasticjob/lark")))
+        recorder.stop()
+
+        server.put(ELASTIC, elastic_job("lark", 2, paused=True))
+        recorder.start("--kinds", write("other.json", kind_with(suspend=".spec.paused")))
+        wait_for(lambda: "spec.paused is true" in ganger("why", "elasticjob/lark").out)
