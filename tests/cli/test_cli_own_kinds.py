@@ -74,6 +74,12 @@ def test_whatif_names_a_path_that_finds_no_role(ganger):
     assert (result.code, ".spec.replicaSpecs.*" in result.out) == (2, True)
 
 
+def test_why_names_a_path_that_finds_no_role(ganger):
+    job = {**elastic_job("new", 1), "spec": {"size": 1}}
+    said = ganger("why", "elasticjob/new", "-f", write("other.json", *NODES, job), *KINDS).out
+    assert ("has started" in said, ".spec.replicaSpecs.*" in said) == (False, True)
+
+
 def test_whatif_deletes_such_a_job(ganger):
     result = ganger("whatif", "--delete", "elasticjob/wren", "--from", "cluster.json", *KINDS)
     assert "ElasticJob/default/wren deleted" in result.out
@@ -99,8 +105,8 @@ def test_a_record_needs_no_file_afterwards_and_follows_a_changed_one(ganger, ser
         recorder.start(*KINDS)
         wait_for(lambda: knows_its_pods(ganger("why", "elasticjob/wren")))
         recorder.stop()
-        (row,) = json.loads(ganger("report", "--by", "job", "-o", "json").out)["rows"]
-        assert "wren" in json.dumps(row)
+        (row,) = json.loads(ganger("report", "--by", "job", "-o", "json").out)["groups"]
+        assert (row["kind"], row["name"], row["gpus"]) == ("ElasticJob", "wren", 16)
         assert ganger("replay").code == 0
         assert SECRET not in ganger("log", "export").out
         assert "lastic" not in ganger("log", "export", "--redact").out

@@ -152,5 +152,3 @@ def test_no_declaration_makes_a_log_keep_a_secret(role, inner, field, of_job):
         except BadRequest:
             continue
         assert SECRET.encode() not in picked(reader.declared, job).body
-
-

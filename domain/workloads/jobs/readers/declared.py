@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
+from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.job_kind import (
     EACH_ITEM,
     EACH_VALUE,
@@ -19,6 +20,7 @@ from ganger.domain.workloads.jobs.job_kind import (
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.jobs.reader import (
     UNKNOWN_CONTROLLER,
+    JobChild,
     JobFacts,
     JobReader,
     OperatorStatus,
@@ -89,6 +91,14 @@ class DeclaredReader(JobReader):
         general = self._general.facts({"status": status.fields})
         said = facts.operator_status or general.operator_status
         return facts._replace(succeeded=general.succeeded, failed=general.failed, operator_status=said)
+
+    def missing(
+        self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
+    ) -> Sequence[PodRole] | None:
+        """Raises ValueError if a path finds nothing: then the declaration is wrong, or the job is."""
+        if any(role.template is None for role in facts.roles) and facts.unchecked:
+            raise ValueError("; ".join(facts.unchecked))
+        return super().missing(manifest, facts, pods, children)
 
     def _roles_in(self, job: Section) -> tuple[list[_FoundRole], list[str]]:
         """Return the roles, and the paths that find none. A role belongs to the first path that finds it."""
