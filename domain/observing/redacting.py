@@ -10,12 +10,14 @@ from typing import Any, Final
 
 import msgspec
 
+from ganger.domain.kube.kinds import EVENT
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
 from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.foreign.registry import ADAPTERS
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.kept.declaration import (
     ADMISSION_GATES,
@@ -32,7 +34,13 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
 
 _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
-_KINDS: Final = frozenset(kind for _, kind in (*OWN, *DECLARED))
+_KNOWN: Final = (*OWN.values(), *(each.kind for each in DECLARED.values()), EVENT)
+_KINDS: Final = frozenset(
+    {
+        *(name for kind in _KNOWN for name in (kind.name, kind.qualified, kind.resource)),
+        *(f"{kind.lower()}s.{group}" for adapter in ADAPTERS for group, kind in adapter.kinds),
+    }
+)
 _WITH_COMMON_VALUES: Final = frozenset(
     {
         MIN_PARALLELISM,

@@ -244,11 +244,12 @@ class Redactor:
                     "group": None if payload.group is None else self.name(payload.group),
                 }
             case ev.NotWatched():
-                changed = {}
+                changed = {"kinds": tuple(map(self._kind, payload.kinds))}
             case ev.KindListed():
                 changed = {"namespace": self.name(payload.namespace) if payload.namespace else ""}
+                changed["kind"] = self._kind(payload.kind)
             case ev.NotUnderstood():
-                changed = {"key": self._key(payload.kind, payload.key)}
+                changed = {"key": self._key(payload.kind, payload.key), "kind": self._kind(payload.kind)}
             case ev.ObjectObserved() | ev.ObjectGone():
                 return msgspec.structs.replace(
                     payload, uid=self.name(payload.uid), **self._only_read(payload)
@@ -265,6 +266,10 @@ class Redactor:
             if isinstance(raw, msgspec.Raw):
                 changed[field] = self._raw(raw)
         return msgspec.structs.replace(payload, **changed)
+
+    def _kind(self, kind: str) -> str:
+        """A kind, with or without its API group, or a resource."""
+        return kind
 
     def _only_read(self, payload: ev.ObjectObserved | ev.ObjectGone) -> dict[str, Any]:
         """The fields that change. Without the declaration of its kind, only the name of an object stays."""

@@ -274,7 +274,8 @@ class _Planner:
     def _why_not(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
         if len(sets) < len(roles) or not (roles or self._job.pods or self._job.wanted == 0):
             unchecked = self._top.facts.unchecked if self._top and self._top.facts and roles else ()
-            return next(iter(unchecked), "it does not say what each of its Pods requests")
+            problem = self._top.problem if self._top and self._top.manifest else ""
+            return next(iter(unchecked), problem or "it does not say what each of its Pods requests")
         if not sets:
             return ""
         if len(self._leaves) > 1 and self._keeps_groups():

@@ -78,7 +78,7 @@ class DeclaredReader(JobReader):
             unchecked=(
                 *(f"the path {path} of its JobKind finds no role in it" for path in not_found),
                 *(
-                    f"the path {each.declaration.template} of its JobKind finds no template for {each.pods.name}"
+                    f"the path {each.declaration.template} of its JobKind finds nothing in {each.pods.name}"
                     for each in found
                     if each.pods.template is None and each.pods.number
                 ),
