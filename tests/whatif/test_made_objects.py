@@ -293,6 +293,15 @@ def test_the_remedy_for_a_cron_job_labels_its_jobs(submit):
     )
 
 
+def test_the_remedy_for_a_kind_that_kueue_may_not_manage_labels_its_pods(submit):
+    template = {"metadata": {"labels": {QUEUE: "other"}}, "spec": spec_of(1)}
+    manifest = thing(
+        "batch.volcano.sh/v1alpha1", "Job", "a", {"tasks": [{"replicas": 1, "template": template}]}
+    )
+    (found,) = submit(cluster_of(*kueue(2)), manifest)
+    assert any(f"main, by the label {QUEUE} in its Pod templates" in str(one) for one in found.would_help)
+
+
 def test_a_field_called_metadata_can_have_any_type(submit):
     manifest = ray_cluster()
     manifest["spec"]["headGroupSpec"]["metadata"] = "a"

@@ -81,10 +81,13 @@ def with_queue_labels(
     return {**new, "metadata": {**metadata, "labels": others | labels}}
 
 
-def labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any]:
-    """Return the merge patch that sets `labels` where Kueue reads them."""
+def labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any] | None:
+    """Return the merge patch that sets `labels` where Kueue reads them; None for Pod templates."""
     patch = {"metadata": {"labels": labels}}
-    return {"spec": {"jobTemplate": patch}} if _makes_jobs(job) else patch
+    if _makes_jobs(job):
+        return {"spec": {"jobTemplate": patch}}
+    is_in_templates = any(each.key == QUEUE_LABEL for each in named_queues({"spec": job.get("spec")}))
+    return None if is_in_templates and not is_managed_kind(job) else patch
 
 
 def is_ignored(new: Mapping[str, Any]) -> bool:

@@ -144,7 +144,11 @@ def _resubmitted(
         edits.append(
             ChangeObject(top.declared.name, top.ref.key, partial(_put, ("metadata", "labels", label), value))
         )
-    command = kubectl_patch(top.ref, labels_patch(top.manifest or {}, labels), group=top.declared.kind.group)
+    patch = labels_patch(top.manifest or {}, labels)
     return Remedy(
-        kind=kind, phrase=phrase, edits=tuple(edits), subjects=(top.ref.subject,), commands=(command,)
+        kind=kind,
+        phrase=phrase if patch else (*phrase, f", by the label {min(labels)} in its Pod templates"),
+        edits=tuple(edits),
+        subjects=(top.ref.subject,),
+        commands=(kubectl_patch(top.ref, patch, group=top.declared.kind.group),) if patch else (),
     )
