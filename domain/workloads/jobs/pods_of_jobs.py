@@ -77,7 +77,13 @@ def pods_in_place_of(manifest: dict[str, Any]) -> list[dict[str, Any]]:
     place = {"namespace": manifest["metadata"]["namespace"]} if manifest["metadata"].get("namespace") else {}
     maker = PodMaker(name_in(manifest), {**place, "ownerReferences": [owner]})
     roles = () if facts.suspended else in_order_of_creation(facts.roles, facts)
-    return [deepcopy(pod) for role in roles for pod in maker.pods_of(role, role.template or {})]
+    pods = []
+    for role in roles:
+        prefix = f"{name_in(manifest)}-{role.name.lower()}" if len(roles) > 1 else name_in(manifest)
+        for index, pod in enumerate(maker.pods_of(role, role.template or {})):
+            pod["metadata"]["name"] = f"{prefix}-{index}"  # stored clusters have Pods under these names
+            pods.append(deepcopy(pod))
+    return pods
 
 
 def in_order_of_creation(roles: Iterable[PodRole], facts: JobFacts | None) -> list[PodRole]:
