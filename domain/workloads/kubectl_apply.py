@@ -6,15 +6,18 @@ Source: runs of kubectl with `-v=8` against kube-apiserver 1.34.
 import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec import DecodeError, json
 
 from ganger.domain.admission.jobs import GENERATED_LABELS
+from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import Manifest
+from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.jobs.manifests import Section
+from ganger.domain.workloads.jobs.pods_of_jobs import name_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -29,6 +32,9 @@ _MERGE_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
     "volumeMounts": ("mountPath",),
 }
 """The lists that a strategic patch merges, each with the field that names its items."""
+_GENERATED_LETTERS: Final = 5
+_REFUSALS: Final = frozenset({400, 403, 404, 405, 413, 422})
+"""With any other status, such as that for a webhook that is down, the server has not judged the manifest."""
 _OF_STORAGE: Final = ("creationTimestamp", "generation", "managedFields", "resourceVersion", "uid")
 _MISSING_RIGHT: Final = re.compile(
     r'\S+( "[^"]*")? is forbidden: User ".*?" cannot (?P<verb>\w+) resource "(?P<plural>[^"]*)" '
@@ -36,6 +42,30 @@ _MISSING_RIGHT: Final = re.compile(
 )
 _ECHOED_PATCH: Final = re.compile(r'^.*?patch: Invalid value: "(?:[^"\\]|\\.)*": ')
 _ECHOED_TEMPLATE: Final = re.compile(r"(?<=spec\.template: Invalid value: ).*?\}(?=: field is immutable)")
+
+
+def ref_of(manifest: Manifest, namespace: str) -> Ref:
+    """Return what `manifest` names, in `namespace` if it names none. Raise BadRequest if it is unnamed."""
+    for field in ("apiVersion", "kind"):
+        if not isinstance(manifest.get(field), str):
+            raise BadRequest(f"{field}: Required value: a manifest must have an apiVersion and a kind")
+    name_in(manifest)  # raises BadRequest if there is no name
+    metadata = manifest["metadata"]
+    name, namespace = (
+        metadata.get("name") or metadata["generateName"],
+        str(metadata.get("namespace") or namespace),
+    )
+    ref = Ref(manifest["kind"], namespace, name)
+    if any(each in (".", "..") or "/" in each for each in (namespace, name)):
+        raise _refused(ref, "a name or a namespace may not be '.' or '..', and may not contain '/'")
+    return ref
+
+
+def with_other_name(manifest: Manifest) -> Manifest:
+    """Return `manifest` for a generated name. That is as long as its own, unless its own is very short."""
+    name = manifest["metadata"]["name"]
+    prefix = name[:-_GENERATED_LETTERS].rstrip(".") or name
+    return {**manifest, "metadata": {**manifest["metadata"], "name": "", "generateName": prefix}}
 
 
 def with_last_applied(manifest: Manifest) -> Manifest:
@@ -101,42 +131,58 @@ def object_to_judge(written: Manifest, returned: Manifest, *, is_new: bool) -> t
     return manifest, []
 
 
-def without_echo(message: str) -> str:
-    """Remove the whole object or Pod template that the server repeats when it refuses a patch."""
-    return _ECHOED_TEMPLATE.sub("{...}", _ECHOED_PATCH.sub("", message))
+def is_secret(ref: Ref) -> bool:
+    """Return whether the words of the server about `ref` must stay hidden: they can repeat its content."""
+    return ref.kind.endswith("Secret")
 
 
-def missing_right(message: str) -> str:
-    """Return a clause that names the right which the user lacks; empty for another refusal, as of a quota."""
-    if (match := _MISSING_RIGHT.match(message)) is None:
-        return ""
-    resource = ".".join(filter(None, match.group("plural", "group")))
-    place = f"in namespace {match['namespace']}" if match["namespace"] else "in the cluster"
-    return f"the dry run needs the right to {match['verb']} {resource} {place}"
+class ServerRefusal(NamedTuple):
+    """The answer to the dry run of an object, with an HTTP `status` that is no success."""
+
+    ref: Ref
+    status: int
+    message: str
+
+    def doubt(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
+        """Return a clause on why a real apply may succeed. Raise BadRequest if it would be refused.
+
+        A dry run does not store the `earlier` manifests. With `deletes`, the change also deletes objects.
+        """
+        message = _ECHOED_TEMPLATE.sub("{...}", _ECHOED_PATCH.sub("", self.message))
+        shown = (
+            f"status {self.status}; its message is not shown for a Secret" if is_secret(self.ref) else message
+        )
+        if right := _MISSING_RIGHT.match(message):
+            resource = ".".join(filter(None, right.group("plural", "group")))
+            place = f"in namespace {right['namespace']}" if right["namespace"] else "in the cluster"
+            return f"the dry run needs the right to {right['verb']} {resource} {place}"
+        for each in earlier if re.search(r"(not|was) found", message) else ():
+            kind, name = each["kind"], each["metadata"].get("name")
+            if name and kind.lower() in message.lower() and re.search(rf'[" ]{re.escape(name)}[" ]', message):
+                return _needing(each)
+        if "exceeded quota" in message and (
+            deletes or any(each["kind"] == "ResourceQuota" for each in earlier)
+        ):
+            return f"a dry run sees the quota as it is before the change: {shown}"
+        if self.status not in _REFUSALS or "does not support dry run" in message:
+            return f"the dry run failed: {shown}"
+        raise _refused(self.ref, shown)
 
 
-def unmet_need(message: str, earlier: Sequence[Manifest], *, deletes: bool) -> str:
-    """Return a clause if a real apply may not be refused with `message`, and else an empty text.
-
-    A dry run does not store the `earlier` manifests. With `deletes`, the change also deletes objects.
-    """
-    for each in earlier:
-        kind, name = each["kind"], each["metadata"].get("name")
-        is_missing = name and kind.lower() in message.lower() and re.search(r"(not|was) found", message)
-        if is_missing and re.search(rf'[" ]{re.escape(name)}[" ]', message):
-            return f"it needs {kind} {name}, which a dry run does not create"
-    if "exceeded quota" in message and (deletes or any(each["kind"] == "ResourceQuota" for each in earlier)):
-        return f"a dry run sees the quota as it is before the change: {message}"
-    return ""
+def doubt_about_kind(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
+    """Return a clause if an `earlier` manifest defines this unserved kind; else raise BadRequest."""
+    version = manifest["apiVersion"]
+    for each in (each for each in earlier if each["kind"] == "CustomResourceDefinition"):
+        with suppress(KeyError, TypeError):  # the server may not have checked it
+            served = {f"{each['spec']['group']}/{one['name']}" for one in each["spec"]["versions"]}
+            if each["spec"]["names"]["kind"] == ref.kind and version in served:
+                return _needing(each)
+    raise _refused(ref, f'no matches for kind "{ref.kind}" in version "{version}"')
 
 
-def definition_of(manifest: Manifest, earlier: Sequence[Manifest]) -> str:
-    """Return the name of the CustomResourceDefinition of `manifest` among the `earlier` ones, if any."""
-    for each in earlier:
-        if each["kind"] == "CustomResourceDefinition":
-            spec: Any = each.get("spec")
-            with suppress(KeyError, TypeError):  # the server may not have checked it
-                served = {f"{spec['group']}/{version['name']}" for version in spec["versions"]}
-                if spec["names"]["kind"] == manifest["kind"] and manifest["apiVersion"] in served:
-                    return str(each["metadata"].get("name"))
-    return ""
+def _needing(manifest: Manifest) -> str:
+    return f"it needs {manifest['kind']} {name_in(manifest)}, which a dry run does not create"
+
+
+def _refused(ref: Ref, message: str) -> BadRequest:
+    return BadRequest(f'the API server refuses {ref.kind} "{ref.name}": {message}')

@@ -61,12 +61,12 @@ def variables(*names):
     return [{"name": name, "value": "1"} for name in names]
 
 
-def definition(kind):
+def definition(kind, group="example.com", version="v1"):
     plural, schema = f"{kind.lower()}s", {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
-    versions = [{"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}]
+    versions = [{"name": version, "served": True, "storage": True, "schema": {"openAPIV3Schema": schema}}]
     names = {"kind": kind, "plural": plural}
-    spec = {"group": "example.com", "scope": "Namespaced", "names": names, "versions": versions}
-    return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{plural}.example.com", spec=spec)
+    spec = {"group": group, "scope": "Namespaced", "names": names, "versions": versions}
+    return manifest("apiextensions.k8s.io/v1", "CustomResourceDefinition", f"{plural}.{group}", spec=spec)
 
 
 def sweep(name, kind="Sweep", **spec):
@@ -256,6 +256,48 @@ def test_the_server_gives_names_and_warnings(ask):
 
 
 @needs_assets
+def test_a_webhook_that_is_down_gives_no_answer(ask, plane):
+    hook = {
+        "name": "down.example.com",
+        "admissionReviewVersions": ["v1"],
+        "sideEffects": "None",
+        "clientConfig": {"service": {"name": "missing", "namespace": "default"}},
+        "matchConditions": [{"name": "only", "expression": "object.metadata.name == 'hooked'"}],
+        "rules": [
+            {"apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["jobs"]}
+        ],
+    }
+    kubectl_apply(
+        plane[1],
+        [
+            manifest(
+                "admissionregistration.k8s.io/v1", "ValidatingWebhookConfiguration", "down", webhooks=[hook]
+            )
+        ],
+    )
+    wait_until(
+        lambda: kubectl_apply(plane[1], [job("hooked")], "--dry-run=server").returncode, "it is called"
+    )
+    result = ask([job("hooked")])
+    assert result.code == 2
+    assert result.out.startswith("Cannot tell whether Job default/hooked would start: the dry run failed")
+    assert 'failed calling webhook "down.example.com"' in result.unwrapped
+
+
+@needs_assets
+def test_the_model_of_a_webhook_does_not_overrule_the_server(ask, plane):
+    of_kueue = definition("LocalQueue", "kueue.x-k8s.io", "v1beta2")
+    queue = within(
+        "kube-public", manifest("kueue.x-k8s.io/v1beta2", "LocalQueue", "default", spec={"clusterQueue": "a"})
+    )
+    wait_until(lambda: not kubectl_apply(plane[1], [of_kueue, queue]).returncode, "LocalQueues are served")
+    given = [within("kube-public", job()), within("kube-public", pod())]
+    assert "LocalQueue default" in ask(given, "--dry-run=none").unwrapped
+    result = ask(given)
+    assert (result.code, "LocalQueue" in result.out) == (0, False)
+
+
+@needs_assets
 def test_a_job_that_no_webhook_suspends_is_not_queued(ask):
     queued = job()
     queued["metadata"]["labels"] = {"kueue.x-k8s.io/queue-name": "main"}
@@ -275,6 +317,7 @@ def test_the_content_of_a_secret_is_never_shown(ask, name):
 
 @needs_assets
 def test_a_name_cannot_lead_to_another_path_or_query(ask):
+    assert "apiVersion: Required value" in ask([{"kind": "Job", "metadata": {"name": "a"}}]).err
     for name in ("old?a=b", "old#", "old/status", ".."):
         assert "refuses" in ask([job(name)]).err
 

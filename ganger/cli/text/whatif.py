@@ -188,6 +188,7 @@ def _facts(job: SubmittedJob, found: WhatIf) -> Iterator[tuple[str, Cell]]:
     if any(each.startswith(POD_GROUP) for each in job.listed_as):
         entities -= {job.subject}  # a Pod that has joined a group counts there
     own = [each.changed for each in found.differences if each.entity in entities and each.changed]
+    own = [each for each in own if each.verdict != VerdictKind.DELETED]  # as for a Pod that is refused
     if own and job.starts is not None:
         yield "Pods", _course(own[0]) if len(own) == 1 else _pods(own)
 

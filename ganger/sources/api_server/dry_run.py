@@ -8,11 +8,9 @@ from urllib.parse import quote
 from msgspec import json
 from msgspec.structs import replace
 
-from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads import kubectl_apply
-from ganger.domain.workloads.jobs.pods_of_jobs import name_in
 from ganger.domain.workloads.other_kinds import is_meant
 from ganger.sources.api_server.client import ApiClient, Reply
 from ganger.sources.api_server.discovery import served_kinds
@@ -20,8 +18,6 @@ from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
 
 _QUERY: Final = {"fieldManager": "kubectl-client-side-apply", "fieldValidation": "Strict"}
-_REFUSALS: Final = frozenset({400, 403, 404, 405, 413, 422})
-"""With any other status, such as that for a webhook that is down, the server has not judged the manifest."""
 
 
 class DryRunAnswer(NamedTuple):
@@ -50,47 +46,25 @@ class DryRunSender:
 
     def send(self, written: Manifest) -> DryRunAnswer:
         """Raise BadRequest, in the words of the server, if it refuses `written`."""
-        name_in(written)  # raises BadRequest if there is no name
-        kind_name, version, metadata = (
-            str(written.get("kind")),
-            written.get("apiVersion"),
-            written["metadata"],
-        )
-        kind = self._served.get((str(version), kind_name))
-        namespace = "" if kind and not kind.namespaced else str(metadata.get("namespace") or self._namespace)
-        ref = Ref(kind_name, namespace, metadata.get("name") or metadata["generateName"])
+        ref = kubectl_apply.ref_of(written, self._namespace)
         earlier, self._earlier = self._earlier, [*self._earlier, written]
-        title = f'the API server refuses {ref.kind} "{ref.name}"'
-        if kind is None:
-            if not (definition := kubectl_apply.definition_of(written, earlier)):
-                raise BadRequest(f'{title}: no matches for kind "{kind_name}" in version "{version}"')
-            doubt = f"it needs CustomResourceDefinition {definition}, which a dry run does not create"
-            return DryRunAnswer(ref, written, doubt=doubt)
-        if any(each in (".", "..") or "/" in each for each in (namespace, ref.name)):
-            raise BadRequest(
-                f"{title}: a name or a namespace may not be '.' or '..', and may not contain '/'"
-            )
-        manifest = {**written, "metadata": {**metadata, "namespace": namespace}} if namespace else written
+        if (kind := self._served.get((written["apiVersion"], ref.kind))) is None:
+            return DryRunAnswer(ref, written, doubt=kubectl_apply.doubt_about_kind(ref, written, earlier))
+        namespace = ref.namespace if kind.namespaced else ""
+        ref, path = replace(ref, namespace=namespace), Collection(kind, quote(namespace) or None).path
+        manifest = {**written, "metadata": {**written["metadata"], "namespace": namespace}}
         is_replaced = any(
             is_meant(each.kind, kind.group, kind.name) and each.key == ref.key for each in self._deleted
         )
-        is_secret = kind.name.endswith("Secret")  # the server and its webhooks can repeat the content
         try:
-            path = Collection(kind, quote(namespace) or None).path
             reply, is_new = self._apply(path, manifest, is_replaced=is_replaced)
         except RequestRefused as error:
-            words = kubectl_apply.without_echo(error.words)
-            shown = f"status {error.code}; its message is not shown for a Secret" if is_secret else words
-            doubt = kubectl_apply.missing_right(words) or kubectl_apply.unmet_need(
-                words, earlier, deletes=bool(self._deleted) and not is_secret
-            )
-            if not doubt and error.code in _REFUSALS and "does not support dry run" not in words:
-                raise BadRequest(f"{title}: {shown}") from None
-            return DryRunAnswer(ref, written, doubt=doubt or f"the dry run failed: {shown}")
+            refusal = kubectl_apply.ServerRefusal(ref, error.code, error.words)
+            return DryRunAnswer(ref, written, doubt=refusal.doubt(earlier, deletes=bool(self._deleted)))
         returned = self._client.decoded(reply.body, dict[str, Any], path)
         judged, warnings = kubectl_apply.object_to_judge(manifest, returned, is_new=is_new)
-        ref = Ref(ref.kind, namespace, judged["metadata"].get("name") or ref.name)
-        return DryRunAnswer(ref, judged, () if is_secret else (*reply.warnings, *warnings))
+        warnings += () if kubectl_apply.is_secret(ref) else reply.warnings
+        return DryRunAnswer(replace(ref, name=judged["metadata"].get("name") or ref.name), judged, warnings)
 
     def _apply(self, path: str, manifest: Manifest, *, is_replaced: bool) -> tuple[Reply, bool]:
         """Create or patch. Return the answer, and whether the object is new. Raises RequestRefused."""
@@ -114,8 +88,7 @@ class DryRunSender:
             if unread is not None:
                 raise unread if unread.code == HTTPStatus.FORBIDDEN else error from None
         # The server looks for the name last, so it accepts the manifest. It returns it under another name.
-        twin = {**manifest, "metadata": {**manifest["metadata"], "name": "", "generateName": name}}
-        reply = client.dry_run("POST", path, twin, _QUERY)
+        reply = client.dry_run("POST", path, kubectl_apply.with_other_name(manifest), _QUERY)
         generated = json.encode(client.decoded(reply.body, dict[str, Any], path)["metadata"]["name"])
         return reply._replace(body=reply.body.replace(generated, json.encode(name))), True
 
