@@ -10,7 +10,6 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import DecodeError, json
 
-from ganger.domain.admission.jobs import GENERATED_LABELS
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
@@ -19,6 +18,7 @@ from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.domain.workloads.validation.batch_rules import GENERATED_LABELS
 
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _MERGE_KEYS: Final[Mapping[str, tuple[str, ...]]] = {

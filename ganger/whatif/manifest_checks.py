@@ -1,18 +1,17 @@
 """Refuses the manifests that kubectl or an API server would refuse, before `whatif` judges their Pods."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 from zoneinfo import available_timezones
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.admission.placeholders import COUNTS, placeholder_faults, values_in
-from ganger.domain.errors import BadRequest, FieldError
-from ganger.domain.workloads.creation.manifest_faults import is_built_in, manifest_faults
+from ganger.domain.errors import FieldError
 from ganger.domain.workloads.jobs.pods_of_jobs import MOST_PODS, qualified_kind
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
+from ganger.domain.workloads.validation.manifest_faults import is_built_in, manifest_faults, refuse
+from ganger.domain.workloads.validation.placeholders import COUNTS, placeholder_faults, values_in
 
-_MOST_NAMED: Final = 3
 _OLD_ZONE: Final = "US/Pacific"
 
 
@@ -27,17 +26,6 @@ def check_manifest(
     if not (is_accepted and is_built_in(manifest)):
         refuse(manifest, [*manifest_faults(manifest, readers)] or _zone_faults(manifest))
     refuse(manifest, _size_faults(manifest, readers))
-
-
-def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError]) -> None:
-    """Raise BadRequest with the first errors, if any were `found`."""
-    if not (causes := list(found)):
-        return
-    metadata, kind = manifest.get("metadata"), str(manifest.get("kind"))
-    name = str(metadata.get("name") or "") if isinstance(metadata, dict) else ""
-    named, more = causes[:_MOST_NAMED], len(causes) - _MOST_NAMED
-    text = "; ".join(map(str, named)) + (f"; and {more:,} more" if more > 0 else "")
-    raise BadRequest(f'{kind} "{name}" is invalid: {text}', name=name, kind=kind, causes=named)
 
 
 def _zone_faults(manifest: Mapping[str, Any]) -> Faults:

@@ -25,10 +25,10 @@ from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.queues.kueue.reading import has_queues
+from ganger.domain.workloads.validation.manifest_faults import refuse
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_turns import case_in
 from ganger.whatif.made_objects import stops_or_doubts, with_pods
-from ganger.whatif.manifest_checks import refuse
 from ganger.whatif.submissions import Submission
 from ganger.whatif.unchecked import unchecked_queues
 from ganger.why.case.case import Case

@@ -15,11 +15,11 @@ from ganger.domain.workloads.controllers.kueue import assumed_labels, is_admitte
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.controllers.unlisted_capacity import new_nodes_for, of_extenders
 from ganger.domain.workloads.creation.added_tolerations import assumptions
-from ganger.domain.workloads.creation.manifest_faults import left_to_operator
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.domain.workloads.validation.manifest_faults import left_to_operator
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.free_room import FreeRoom

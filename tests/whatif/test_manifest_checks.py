@@ -6,9 +6,9 @@ import re
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.workloads.creation.manifest_faults import left_to_operator, manifest_faults
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.validation.manifest_faults import left_to_operator, manifest_faults
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.editing import declared_for

@@ -8,13 +8,11 @@ from itertools import accumulate
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.admission.placeholders import values_in
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
-from ganger.domain.workloads.creation.manifest_faults import pod_template_paths
 from ganger.domain.workloads.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
@@ -23,6 +21,8 @@ from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
+from ganger.domain.workloads.validation.manifest_faults import pod_template_paths
+from ganger.domain.workloads.validation.placeholders import values_in
 
 DEFAULT_QUEUE: Final = "default"
 _GATE: Final = "kueue.x-k8s.io/admission"

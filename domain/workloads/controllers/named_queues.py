@@ -7,8 +7,8 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.admission.placeholders import values_in
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
+from ganger.domain.workloads.validation.placeholders import values_in
 
 _QUEUE_KEY: Final = re.compile(r"(?:^|/|\.label\.)queue(?:-?name)?$", re.IGNORECASE)
 _ABOUT_OTHER_THINGS: Final = frozenset(

@@ -10,9 +10,9 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from cronsim import CronSim, CronSimError
 
-from ganger.domain.kube.cron import WITH_ZONE, CronSchedule, cron_schedule
 from ganger.domain.kube.times import SECOND
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.validation.cron import WITH_ZONE, CronSchedule, cron_schedule
 
 _PATIENCE_US: Final = 60 * SECOND
 """A controller needs a moment, and the lists of one dump are not of the same second."""

@@ -7,14 +7,14 @@ from random import Random
 
 import pytest
 
-from ganger.domain.admission.jobs import new_zone_faults
 from ganger.domain.creation.pod_security import ENFORCE, violations
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.workloads.creation.manifest_faults import manifest_faults
 from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.validation.batch_rules import new_zone_faults
+from ganger.domain.workloads.validation.manifest_faults import manifest_faults
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.editing import declared_for

@@ -1,4 +1,4 @@
-"""Reads the kinds that a JobKind declares: those of users, and the built-in ones in `kubeflow.json`."""
+"""Reads the kinds that a JobKind declares: those of users, and the built-in ones in `kubeflow_kinds.json`."""
 
 import re
 from collections import Counter

@@ -1,4 +1,4 @@
-"""The jobs of Kubeflow's training-operator 1.9 and of its mpi-operator, which `kubeflow.json` declares.
+"""The jobs of Kubeflow's training-operator 1.9 and of its mpi-operator, which `kubeflow_kinds.json` declares.
 
 That file is JSON, since a parser of YAML would slow down the start of every command. These kinds are not
 resizable, since the Pods that exist keep the old size in WORLD_SIZE or TF_CONFIG.
@@ -43,7 +43,7 @@ class MPIJobReader(DeclaredReader):
         return Operator("(?:mpi|training)-operator") if is_v1 else super().operator(manifest)
 
 
-_DOCUMENTS: Final = msgspec.json.decode(pkgutil.get_data(__name__, "kubeflow.json") or b"")["items"]
+_DOCUMENTS: Final = msgspec.json.decode(pkgutil.get_data(__name__, "kubeflow_kinds.json") or b"")["items"]
 
 KUBEFLOW_READERS: Final = tuple(
     (MPIJobReader if each.spec.kind == "MPIJob" else DeclaredReader)(each)

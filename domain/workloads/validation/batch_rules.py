@@ -4,17 +4,17 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final
 
 from ganger.domain.admission import faults, names
-from ganger.domain.admission.api_types.batch import CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.claims.checks import Faults, items_at
-from ganger.domain.admission.templates import (
+from ganger.domain.workloads.validation.batch import CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec
+from ganger.domain.workloads.validation.cron import WITH_ZONE, cron_schedule
+from ganger.domain.workloads.validation.templates import (
     choice_faults,
     negative_faults,
     pod_of,
     selection_faults,
     template_faults,
 )
-from ganger.domain.kube.cron import WITH_ZONE, cron_schedule
 
 GENERATED_LABELS: Final = frozenset(
     prefix + name for prefix in ("", "batch.kubernetes.io/") for name in ("controller-uid", "job-name")

@@ -6,9 +6,9 @@ Source: dry runs on Kubernetes 1.34.
 from collections.abc import Collection
 
 from ganger.domain.admission import faults, names
-from ganger.domain.admission.api_types import apps
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.admission.templates import (
+from ganger.domain.workloads.validation import apps
+from ganger.domain.workloads.validation.templates import (
     choice_faults,
     negative_faults,
     pod_of,

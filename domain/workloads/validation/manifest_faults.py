@@ -5,25 +5,20 @@ a template lacks is no fault, but a reason to doubt. Source: Kubernetes 1.34; th
 """
 
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import reduce
 from operator import getitem
 from typing import Any, Final, NamedTuple, TypeVar
 
 from ganger.domain.admission import faults
-from ganger.domain.admission.api_types import apps, batch
 from ganger.domain.admission.api_types.core import Pod, PodTemplateSpec
 from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, as_plain
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, meta_faults
 from ganger.domain.admission.api_types.opaque_fields import unknown_in_opaque
 from ganger.domain.admission.api_types.structs import Struct, unknown_fields
-from ganger.domain.admission.apps import deployment_faults, set_faults, stateful_set_faults
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.admission.jobs import INDEXED, cron_job_faults, job_faults, job_spec_faults
-from ganger.domain.admission.placeholders import values_in
-from ganger.domain.admission.templates import pod_of, runtime_faults, template_faults
-from ganger.domain.errors import FieldError
+from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.workloads.jobs.manifests import dotted
@@ -31,10 +26,21 @@ from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
 from ganger.domain.workloads.kept.declaration import Fields, Value
+from ganger.domain.workloads.validation import apps, batch
+from ganger.domain.workloads.validation.apps_rules import deployment_faults, set_faults, stateful_set_faults
+from ganger.domain.workloads.validation.batch_rules import (
+    INDEXED,
+    cron_job_faults,
+    job_faults,
+    job_spec_faults,
+)
+from ganger.domain.workloads.validation.placeholders import values_in
+from ganger.domain.workloads.validation.templates import pod_of, runtime_faults, template_faults
 
 _S = TypeVar("_S", bound=Struct)
 _Readers = Mapping[str, JobReader]
 
+_MOST_NAMED: Final = 3
 _NEWER: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")
 """Fields behind the gates VolumeBindMountOptions and PodDefaultNetwork, which the structs do not have."""
 _BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
@@ -73,6 +79,17 @@ def manifest_faults(manifest: Mapping[str, Any], readers: _Readers) -> Faults:
         return
     found = [fault for fault, is_certain in _faults(manifest, readers) if is_certain]
     yield from found or _quantity_faults(manifest)
+
+
+def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError]) -> None:
+    """Raise BadRequest with the first errors, if any were `found`."""
+    if not (causes := list(found)):
+        return
+    metadata, kind = manifest.get("metadata"), str(manifest.get("kind"))
+    name = str(metadata.get("name") or "") if isinstance(metadata, dict) else ""
+    named, more = causes[:_MOST_NAMED], len(causes) - _MOST_NAMED
+    text = "; ".join(map(str, named)) + (f"; and {more:,} more" if more > 0 else "")
+    raise BadRequest(f'{kind} "{name}" is invalid: {text}', name=name, kind=kind, causes=named)
 
 
 def is_built_in(manifest: Mapping[str, Any]) -> bool:
