@@ -26,10 +26,17 @@ from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import pods_needed
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
-_MISSPELT: Final = "scheduling.resourceMisspelt"
 _LACKS: Final = frozenset(
-    f"scheduling.{cause}"
-    for cause in "affinity cordons ports resourceAbsent resourceMisspelt resources taints topology".split()
+    {
+        Code.SCHEDULING_AFFINITY,
+        Code.SCHEDULING_CORDONS,
+        Code.SCHEDULING_PORTS,
+        Code.SCHEDULING_RESOURCE_ABSENT,
+        Code.SCHEDULING_RESOURCE_MISSPELT,
+        Code.SCHEDULING_RESOURCES,
+        Code.SCHEDULING_TAINTS,
+        Code.SCHEDULING_TOPOLOGY,
+    }
 )
 """The causes that more capacity can end."""
 
@@ -92,7 +99,11 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     if hidden and not lacking:
         return findings, f"a scheduler extender seems to manage {named(hidden)}, which no node lists"
     codes = {each.code for each in causes}
-    if not pods or (_MISSPELT in codes and not hidden) or (not lacking and any(map(_seeks_pods, shapes))):
+    if (
+        not pods
+        or (Code.SCHEDULING_RESOURCE_MISSPELT in codes and not hidden)
+        or (not lacking and any(map(_seeks_pods, shapes)))
+    ):
         return findings, ""
     cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can keep any Pod out
     answers = (new_nodes_for(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases)
@@ -100,7 +111,9 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     if may_come:
         return findings, f"the present nodes are not enough, but {may_come}"
     summary, clause = ("Karpenter cannot add enough nodes",), (limit,)
-    at_limit = Finding(code="scheduling.noScaleUp", status=Effect.BLOCKS, summary=summary, clauses=(clause,))
+    at_limit = Finding(
+        code=Code.SCHEDULING_NO_SCALE_UP, status=Effect.BLOCKS, summary=summary, clauses=(clause,)
+    )
     return [*findings, at_limit] if limit else findings, ""
 
 

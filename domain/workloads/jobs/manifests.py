@@ -82,7 +82,7 @@ class Section(NamedTuple):
 
     def after_start(self, seconds: int | None) -> int | None:
         """Return the time at which so many `seconds` have passed since the `startTime` of this status."""
-        start = None if seconds is None else self.time("startTime")
+        start = self.time("startTime")
         return None if start is None or seconds is None else start + seconds * SECOND
 
     def condition(self, by: str, *types: str) -> Quoted | None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.workloads.jobs.operators import Operator
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer
@@ -13,7 +14,7 @@ from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answ
 
 
 class Autoscaler(Check):
-    codes = ("scheduling.nodeComing", "scheduling.noScaleUp")
+    codes = ("scheduling.nodeComing", Code.SCHEDULING_NO_SCALE_UP)
 
     def run(self, case: Case) -> Iterable[Finding]:
         answers = scale_up_answers(case)

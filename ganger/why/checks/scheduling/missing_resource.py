@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 from weakref import WeakKeyDictionary
 
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy
@@ -52,8 +53,8 @@ class MissingResource(Check):
     codes = (
         "scheduling.devicesUnhealthy",
         "scheduling.devicePluginGone",
-        "scheduling.resourceMisspelt",
-        "scheduling.resourceAbsent",
+        Code.SCHEDULING_RESOURCE_MISSPELT,
+        Code.SCHEDULING_RESOURCE_ABSENT,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:

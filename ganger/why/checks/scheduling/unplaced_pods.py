@@ -23,8 +23,8 @@ _WHY_NONE_IS_FREE: Final = (
     Code.SCHEDULING_DEADLOCK,
     "scheduling.devicesUnhealthy",
     "scheduling.devicePluginGone",
-    "scheduling.resourceMisspelt",
-    "scheduling.resourceAbsent",
+    Code.SCHEDULING_RESOURCE_MISSPELT,
+    Code.SCHEDULING_RESOURCE_ABSENT,
 )
 
 
