@@ -74,6 +74,16 @@ def test_whatif_names_a_path_that_finds_no_role(ganger):
     assert (result.code, ".spec.replicaSpecs.*" in result.out) == (2, True)
 
 
+@pytest.mark.parametrize(("sidecars", "code"), [([], 0), ([{"command": SECRET}], 2)])
+def test_whatif_cannot_tell_if_a_job_sets_an_unchecked_field(ganger, sidecars, code):
+    kinds = write("other.json", kind_with(unchecked=[".spec.replicaSpecs.*.sidecars"]))
+    job = elastic_job("new", 1)
+    job["spec"]["replicaSpecs"]["worker"]["sidecars"] = sidecars
+    asked = ("whatif", "-f", write("job.json", job), "--from", "cluster.json", "--require-start")
+    result = ganger(*asked, "--kinds", kinds)
+    assert (result.code, "sidecars" in result.out) == (code, bool(sidecars))
+
+
 def test_why_names_a_path_that_finds_no_role(ganger):
     job = {**elastic_job("new", 1), "spec": {"size": 1}}
     said = ganger("why", "elasticjob/new", "-f", write("other.json", *NODES, job), *KINDS).out

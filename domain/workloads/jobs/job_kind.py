@@ -88,6 +88,7 @@ class JobKindSpec(_Part, frozen=True, kw_only=True):
     resizable: bool = True
     retries_on_change: bool = False
     harmless_events: tuple[str, ...] = ()
+    unchecked: tuple[str, ...] = ()
 
     @property
     def declares_ends(self) -> bool:
@@ -128,6 +129,10 @@ def read_job_kind(document: Mapping[str, Any]) -> JobKind:
             raise ValueError(f"spec.phase: Required value: spec.{field}.phases needs the path of the phase")
     if spec.phase and not spec.declares_ends:
         raise ValueError("spec.succeeded: Required value: must say which values of spec.phase end the job")
+    for index, path in enumerate(spec.unchecked):
+        if not (_PATH.fullmatch(path) and path.startswith(".spec.")) or path.endswith(("*", EACH_ITEM)):
+            rule = "must be the path of a field, such as .spec.sidecars or .spec.tasks[*].volumes"
+            raise ValueError(f'spec.unchecked[{index}]: Invalid value: "{path:.80}": {rule}')
     kept_fields_of(spec)
     return declaration
 

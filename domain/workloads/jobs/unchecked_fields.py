@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.workloads.jobs.job_kind import EACH_ITEM, steps_of
+from ganger.domain.workloads.jobs.job_kind import EACH_ITEM, EACH_VALUE, steps_of
 from ganger.domain.workloads.kept.declaration import ReadKind, fields
 
 UNCHECKED: Final = "uncheckedFields"
@@ -39,4 +39,6 @@ def _is_set(value: Any, steps: Sequence[str]) -> bool:
         return value not in (None, False, "", [])
     if steps[0] == EACH_ITEM:
         return isinstance(value, list) and any(_is_set(each, steps[1:]) for each in value)
+    if steps[0] == EACH_VALUE:
+        return isinstance(value, dict) and any(_is_set(each, steps[1:]) for each in value.values())
     return isinstance(value, dict) and _is_set(value.get(steps[0]), steps[1:])

@@ -29,6 +29,7 @@ from ganger.domain.workloads.jobs.reader import (
     Progress,
 )
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
 from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields, merged_fields
 
 
@@ -55,7 +56,8 @@ class DeclaredReader(JobReader):
         self.has_general_status = self._general is not None
         status = general.kept["status"] if self._general else fields(conditions=CONDITIONS)
         kept = merged_fields({"status": status}, kept_fields_of(spec))
-        self.declared = ReadKind(kind, kept, narrow_status=general.narrow_status if self._general else None)
+        declared = ReadKind(kind, kept, narrow_status=general.narrow_status if self._general else None)
+        self.declared = with_unchecked(declared, *spec.unchecked) if spec.unchecked else declared
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         spec, job, status = self.declaration.spec, Section(manifest), sections_of(manifest)[2]

@@ -95,18 +95,15 @@ class ObjectMissingCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         for part, facts in going_parts(case):
-            if (ref := facts.absent) is not None:
-                advice = (
-                    "create ",
-                    ref,
-                    ", or submit ",
-                    part.ref,
-                    " with the kind and name of one that exists",
-                )
-                yield Finding(
-                    code=self.codes[0],
-                    status=Effect.BLOCKS,
-                    summary=(ref, " does not exist"),
-                    clauses=(("the job takes the templates of its Pods from that object",),),
-                    remedies=(Remedy(kind="createObject", phrase=advice, subjects=(ref.subject,)),),
-                )
+            if (ref := facts.absent) is None or part.reader is None:
+                continue
+            kind = next(each for each in part.reader.named_kinds if each.kind.name == ref.kind)
+            is_known = (case.original or case).has_read(kind)  # a change that adds one does not list them
+            advice = ("create ", ref, ", or submit ", part.ref, " with the kind and name of one that exists")
+            yield Finding(
+                code=self.codes[0],
+                status=Effect.BLOCKS if is_known else Effect.UNKNOWN,
+                summary=(ref, " does not exist" if is_known else " was not read"),
+                clauses=(("the job takes the templates of its Pods from that object",),),
+                remedies=(Remedy(kind="createObject", phrase=advice, subjects=(ref.subject,)),) * is_known,
+            )
