@@ -6,6 +6,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import BadRequest
+from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import canonical
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.state.state import State
@@ -54,6 +55,15 @@ def _check_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
     if is_read(kind.group, kind.name) or is_confidential(kind.name):
         rule = "ganger never reads Secrets or ConfigMaps" if is_confidential(kind.name) else "it is built in"
         raise ValueError(f'spec.kind: Invalid value: "{kind.name}": {rule}')
+
+
+def mismatch_with(declaration: JobKind, other: Kind) -> str:
+    """Return a sentence if `declaration` seems to be meant for the `other` kind, and does not match it."""
+    own, title = declaration.job_kind, f"the JobKind {declaration.metadata.name} is not used"
+    if own.qualified == other.qualified:
+        return "" if other.namespaced else f"{title}: its CRD must be namespaced, and is cluster-wide"
+    is_meant = own.singular == other.singular or own.resource == other.resource
+    return f"{title} for {other.qualified}: it declares {own.qualified}" if is_meant else ""
 
 
 def declarations_among(manifests: Iterable[Mapping[str, Any]]) -> tuple[JobKind, ...]:

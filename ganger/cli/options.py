@@ -162,6 +162,7 @@ kubeconfig_option: Decorator = click.option(
 
 
 def _read_kinds(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
+    paths = tuple(filter(None, paths))  # as in PATH, the variable can have an empty entry
     if paths and not context.resilient_parsing:
         from ganger.cli.files import read_kinds
 

@@ -22,7 +22,7 @@ from ganger.domain.log.events import (
     KindListed,
     NotUnderstood,
     NotWatched,
-    ObjectObserved,
+    ObjectGone,
     Payload,
 )
 from ganger.domain.observing.observer import Observation
@@ -52,6 +52,7 @@ from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, collections_o
 from ganger.record.sorter import TICK_S, Sorter
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.client import ApiClient
+from ganger.sources.api_server.discovery import unused_declarations
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.sources.api_server.lists import Collection
@@ -120,7 +121,7 @@ class Recorder:
         self._writer = self._take_over(
             identity, keep, lacks or ([SOME_NAMESPACES] if namespaces else []), minor
         )
-        versions = self._declare(declarations)
+        versions = self._declare(client, declarations)
         _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
         with self.progress.changing() as figures:
             for scope in versions:
@@ -203,13 +204,20 @@ class Recorder:
         refuse_while_scheduled(self._cluster)
         return writer()
 
-    def _declare(self, declarations: Sequence[JobKind]) -> dict[Scope, str]:
+    def _declare(self, client: ApiClient, declarations: Sequence[JobKind]) -> dict[Scope, str]:
         """Log `declarations`, and return the versions to go on from. A kind that has changed needs a list."""
+        for sentence in unused_declarations(client, declarations, (each.kind for each in self._collections)):
+            log.warning(sentence)
         state, writer = self._cluster.state, self._writer
-        if events := declaration_events(state, declarations, drops_others=True):
-            changed = {each.key for each in events if isinstance(each, ObjectObserved)}
-            outdated = (name for name in writer.versions() if Scope.named(name).resource in changed)
-            writer.write((), dict.fromkeys(outdated, ""), events)
+        events = declaration_events(state, declarations, drops_others=True)
+        scopes = [Scope.named(name) for name in writer.versions()]
+        for gone in (each for each in events if isinstance(each, ObjectGone)):
+            log.warning("%s are no longer declared, and are logged as deleted", gone.key)
+            for scope in (each for each in scopes if each.resource == gone.key):
+                writer.begin_list(scope.api_group, scope.kind, scope.namespace)
+                writer.end_list(scope.api_group, scope.kind, scope.namespace, {scope.name: ""})
+        if changed := {each.key for each in events}:
+            writer.write((), {each.name: "" for each in scopes if each.resource in changed}, events)
         return {Scope.named(name): version for name, version in writer.versions().items()}
 
     def _is_outdated(self, scope: Scope) -> bool:

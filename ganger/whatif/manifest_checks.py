@@ -23,9 +23,11 @@ def check_manifest(
     An API server that has accepted it has validated a built-in kind, but not the templates of another kind.
     """
     refuse(manifest, placeholder_faults(manifest))
+    is_of_user = readers[qualified_kind(manifest)].is_of_user
+    hint = ". If it is valid, check the paths in its JobKind" if is_of_user else ""
     if not (is_accepted and is_built_in(manifest)):
-        refuse(manifest, [*manifest_faults(manifest, readers)] or _zone_faults(manifest))
-    refuse(manifest, _size_faults(manifest, readers))
+        refuse(manifest, [*manifest_faults(manifest, readers)] or _zone_faults(manifest), hint)
+    refuse(manifest, _size_faults(manifest, readers), hint)
 
 
 def _zone_faults(manifest: Mapping[str, Any]) -> Faults:

@@ -44,6 +44,8 @@ _LACKS: Final = frozenset(
 def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
     if written is not None:
         yield from assumed_labels(_stored(case), written)
+    for part in case.job.parts[:1]:
+        yield from part.facts.assumed if part.facts else ()
     specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
     yield from dict.fromkeys(sentence for spec in specs for sentence in assumptions(case.state, spec))
 

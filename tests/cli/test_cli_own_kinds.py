@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import NODE, Kind
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import write_kubeconfig
 from support.commands.record_process import RecordProcess
-from support.objects.build import node
+from support.objects.build import node, pod
 from support.objects.own_kinds import ELASTIC_KIND_TEXT, SECRET, elastic_job, kind_with
 from support.stores.growing import wait_for
 
@@ -51,7 +51,7 @@ def test_why_knows_the_kind_by_flag_variable_or_argument(ganger, monkeypatch):
     assert not knows_its_pods(ganger(*asked))
     assert knows_its_pods(ganger(*asked, *KINDS))
     assert library.open("cluster.json", kinds="kinds.yaml").why("wren").job.wanted == 2
-    monkeypatch.setenv("GANGER_KINDS", "kinds.yaml")
+    monkeypatch.setenv("GANGER_KINDS", "kinds.yaml:")
     assert knows_its_pods(ganger(*asked))
 
 
@@ -84,10 +84,24 @@ def test_whatif_cannot_tell_if_a_job_sets_an_unchecked_field(ganger, sidecars, c
     assert (result.code, "sidecars" in result.out) == (code, bool(sidecars))
 
 
-def test_why_names_a_path_that_finds_no_role(ganger):
-    job = {**elastic_job("new", 1), "spec": {"size": 1}}
-    said = ganger("why", "elasticjob/new", "-f", write("other.json", *NODES, job), *KINDS).out
+@pytest.mark.parametrize("running", [0, 1])
+def test_why_names_a_path_that_finds_no_role(ganger, running):
+    job = {**elastic_job("new", 1), "spec": {"size": 2}}
+    member = pod("new-0", node="n1") | {"status": {"phase": "Running"}}
+    member["metadata"]["ownerReferences"] = [
+        {"apiVersion": job["apiVersion"], "kind": "ElasticJob", "name": "new"}
+    ]
+    said = ganger(
+        "why", "elasticjob/new", "-f", write("other.json", *NODES, job, *[member] * running), *KINDS
+    ).out
     assert ("has started" in said, ".spec.replicaSpecs.*" in said) == (False, True)
+
+
+def test_a_declaration_with_another_group_is_named(ganger, server, folder):
+    kinds = ("--kinds", write("other.json", kind_with("elasticjobs.example.com")))
+    for source in (("-f", "cluster.json"), ("--kubeconfig", str(write_kubeconfig(folder, server.url)))):
+        notes = ganger("why", "-A", *source, *kinds).err
+        assert "is not used for ElasticJob.elastic.example.com: it declares ElasticJob.example.com" in notes
 
 
 def test_whatif_deletes_such_a_job(ganger):
@@ -129,3 +143,8 @@ def test_a_record_needs_no_file_afterwards_and_follows_a_changed_one(ganger, ser
         server.put(ELASTIC, elastic_job("lark", 2, paused=True))
         recorder.start("--kinds", write("other.json", kind_with(suspend=".spec.paused")))
         wait_for(lambda: "spec.paused is true" in ganger("why", "elasticjob/lark").out)
+        recorder.stop()
+
+        recorder.start("--kinds", write("none.json"))
+        assert "elasticjobs.elastic.example.com are no longer declared" in recorder.notes()
+        assert "deleted" in ganger("history", "elasticjob/lark").out

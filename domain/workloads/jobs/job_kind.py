@@ -12,6 +12,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.kept.declaration import Fields, ReadKind, Value, fields, merged_fields
+from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 
 JOB_KIND: Final = ReadKind(
     Kind(name="JobKind", group="ganger.dev", versions=("v1",), plural="jobkinds", namespaced=False),
@@ -22,6 +23,8 @@ JOB_KIND: Final = ReadKind(
 EACH_VALUE: Final = "*"
 EACH_ITEM: Final = "[*]"
 ROOT: Final = "$"
+ITSELF: Final = "."
+"""The path of the template of a role that has `metadata` and `spec` itself."""
 
 Steps: TypeAlias = tuple[str, ...]
 """A path: names of fields, EACH_VALUE and EACH_ITEM. With ROOT first, it starts at the job, not at a role."""
@@ -29,9 +32,10 @@ Steps: TypeAlias = tuple[str, ...]
 _PATH: Final = re.compile(r"\$?(?:\.(?:[A-Za-z_][\w-]*|\*)|\[\*\]){1,16}", re.ASCII)
 _STEP: Final = re.compile(r"\$|\[\*\]|[\w*-]+")
 _PRIVATE: Final = re.compile(
-    r"(?i:^(?:annotations|arg(?:ument)?s|commands?|data|entrypoint|env|environment)$"
+    r"(?i:^(?:annotations|arg(?:ument)?s|commands?|data|entrypoint|envs?|environment)$"
     r"|secret|password|credential)|^env[A-Z]|Args$|Env$|[tT]oken$"
 )
+_NEVER_ROLES: Final = ("args", "command", "data", "env", "envs", "environment", "secret", "secrets")
 _TEXT_FIELDS: Final = {
     "name": ("name", "role", "type"),
     "phase": ("phase", "state", "status"),
@@ -57,7 +61,7 @@ class RoleDeclaration(_Part, frozen=True, kw_only=True):
     path: str
     template: str
     replicas: str = ""
-    default_replicas: Annotated[int, msgspec.Meta(ge=0)] = 1
+    default_replicas: Annotated[int, msgspec.Meta(ge=0)] | None = None
     min_replicas: str = ""
     name: str = ""
     label: _LabelKey | None = None
@@ -194,7 +198,11 @@ def _paths_in(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | Val
     for index, role in enumerate(spec.roles):
         place, start = f"spec.roles[{index}]", steps_of(role.path.removeprefix(ROOT))
         yield f"{place}.path", role.path, (), None
-        yield f"{place}.template", role.template, start, Value.POD_TEMPLATE
+        if role.template == ITSELF:
+            parts = template_fields(()).items()
+            yield from ((f"{place}.template", f".{name}", start, inner) for name, inner in parts)
+        else:
+            yield f"{place}.template", role.template, start, Value.POD_TEMPLATE
         of_role = (
             ("replicas", role.replicas, _NO_TEXT),
             ("minReplicas", role.min_replicas, _NO_TEXT),
@@ -233,7 +241,7 @@ def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value | N
     *above, last = steps
     for step in steps if value is None else above:
         inner = kept.setdefault(step, {})
-        if inner is _NO_TEXT or isinstance(inner, Value):
+        if isinstance(inner, Value) or any(inner is end for end in (_NO_TEXT, *template_fields(()).values())):
             raise ValueError(f"must not lead into {step}, at which another path ends")
         kept = inner
     if value is not None and kept.setdefault(last, value) is not value:
@@ -241,8 +249,13 @@ def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value | N
 
 
 def _with_wildcards_shared(kept: Any) -> Any:
-    """Give a field that is named beside `*` what `*` keeps, since a log looks for the name first."""
-    if isinstance(kept, Value):
-        return kept
-    shared = kept.get(EACH_VALUE, {})
-    return {name: _with_wildcards_shared(merged_fields(shared, each)) for name, each in kept.items()}
+    """Give a field that is named beside `*` what `*` keeps, since a log looks for the name first.
+
+    For the same reason, `*` keeps nothing of the fields in `_NEVER_ROLES`.
+    """
+    if isinstance(kept, Value) or not (shared := kept.get(EACH_VALUE, {})):
+        return (
+            kept if isinstance(kept, Value) else {name: _with_wildcards_shared(kept[name]) for name in kept}
+        )
+    found = {name: _with_wildcards_shared(merged_fields(shared, each)) for name, each in kept.items()}
+    return found | dict.fromkeys(_NEVER_ROLES, _NO_TEXT)

@@ -133,6 +133,7 @@ class JobFacts(NamedTuple):
     - `revision`: the label controller-revision-hash that each new Pod gets; empty if that is not known.
     - `absent`: an object without which it gets no Pods, and which is known not to exist.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
+    - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
     """
 
     roles: tuple[PodRole, ...]
@@ -156,6 +157,7 @@ class JobFacts(NamedTuple):
     blocked: Quoted | None = None
     enough_to_work: int | None = None
     revision: str = ""
+    assumed: tuple[str, ...] = ()
     absent: Ref | None = None
 
     def says(self, *progress: Progress) -> bool:
@@ -187,6 +189,11 @@ class JobPart(NamedTuple):
     @property
     def declared(self) -> ReadKind | None:
         return None if self.reader is None else self.reader.declared
+
+    @property
+    def misses_declaration(self) -> bool:
+        """Whether it was read, and does not match the JobKind that a user has written for it."""
+        return bool(self.reader and self.reader.is_of_user and self.manifest and self.facts is None)
 
 
 class JobChild(NamedTuple):
@@ -232,6 +239,9 @@ class JobReader(ABC):
 
     has_general_status: bool = False
     """Whether its status is read by the conventions of Kubernetes alone, so that its Events may say more."""
+
+    is_of_user: bool = False
+    """Whether a user has declared the kind. If a job does not match, the declaration may be wrong."""
 
     is_managed_by_kueue: bool = False
     """Whether Kueue manages this kind in its default configuration."""

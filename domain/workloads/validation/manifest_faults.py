@@ -26,6 +26,7 @@ from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
 from ganger.domain.workloads.kept.declaration import Fields, Value
+from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 from ganger.domain.workloads.validation import apps, batch
 from ganger.domain.workloads.validation.apps_rules import deployment_faults, set_faults, stateful_set_faults
 from ganger.domain.workloads.validation.batch_rules import (
@@ -81,7 +82,7 @@ def manifest_faults(manifest: Mapping[str, Any], readers: _Readers) -> Faults:
     yield from found or _quantity_faults(manifest)
 
 
-def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError]) -> None:
+def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError], hint: str = "") -> None:
     """Raise BadRequest with the first errors, if any were `found`."""
     if not (causes := list(found)):
         return
@@ -89,7 +90,7 @@ def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError]) -> None:
     name = str(metadata.get("name") or "") if isinstance(metadata, dict) else ""
     named, more = causes[:_MOST_NAMED], len(causes) - _MOST_NAMED
     text = "; ".join(map(str, named)) + (f"; and {more:,} more" if more > 0 else "")
-    raise BadRequest(f'{kind} "{name}" is invalid: {text}', name=name, kind=kind, causes=named)
+    raise BadRequest(f'{kind} "{name}" is invalid: {text}{hint}', name=name, kind=kind, causes=named)
 
 
 def is_built_in(manifest: Mapping[str, Any]) -> bool:
@@ -173,6 +174,9 @@ def _declared_templates(
     elif kept is Value.POD_TEMPLATE and value:
         yield _WrittenTemplate(path, value)
     elif isinstance(kept, Mapping) and isinstance(value, Mapping):
+        if kept.get("spec") == template_fields(())["spec"]:  # a role that is its own template
+            yield _WrittenTemplate(path, {part: value.get(part) for part in ("metadata", "spec")})
+            return
         if not is_top and kept.get("spec") == JOB_SPEC:
             yield _WrittenTemplate(path, value, is_of_job=True)
             return

@@ -156,7 +156,7 @@ class JobFinder:
         """The jobs whose objects the log had before the position of the State."""
         log = self._cluster.log
         found: list[Ref] = []
-        kinds = (kind for kind in self._readers if kind in self._state.read_objects)
+        kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
             keys = log.keys_with(kind, name, page=NEWEST, newest_first=True)
             refs = (Ref.of(f"{kind}/{key}") for key in keys)

@@ -3,13 +3,15 @@
 Servers since 1.26 tell all at once. Older ones, and some proxies, are asked for each group that counts.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from http import HTTPStatus
 from typing import Final
 
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
+from ganger.domain.workloads.jobs.job_kind import JobKind
+from ganger.domain.workloads.own_kinds import mismatch_with
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
@@ -135,3 +137,13 @@ def _old_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
         if "/" not in each.name:  # `pods/status` is no kind of its own
             scope = "Namespaced" if each.namespaced else "Cluster"
             yield _Resource(each.name, _ResponseKind(each.kind), scope, each.verbs, each.short_names)
+
+
+def unused_declarations(
+    client: ApiClient, declarations: Sequence[JobKind], read: Iterable[Kind]
+) -> list[str]:
+    """Return a sentence for each declaration that is of no kind in `read`, but is like a served one."""
+    known = {kind.qualified for kind in read}
+    unused = [each for each in declarations if each.job_kind.qualified not in known]
+    served = served_kinds(client, None) if unused else ()
+    return [text for each in unused for kind in served if (text := mismatch_with(each, kind))]

@@ -32,7 +32,7 @@ from ganger.domain.workloads.read_kinds.keeping import as_json
 from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, sentences_about
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import served_kinds
+from ganger.sources.api_server.discovery import served_kinds, unused_declarations
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
 from ganger.sources.api_server.identity import minor_of_cluster, uid_of_cluster
 from ganger.sources.api_server.kubeconfig import (
@@ -130,6 +130,7 @@ def open_cluster(
         groups = groups_with(tally.declarations)
         served = served_kinds(client, None if is_unknown_word(asked) or with_owners else groups)
         needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
+        tally.notes += unused_declarations(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
         further = [kind for kind in served if not (kind.resource in known or is_confidential(kind.name))]
         others = [

@@ -23,6 +23,7 @@ from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
     PRIORITY_CLASS,
     STORAGE_CLASS,
+    Kind,
 )
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
@@ -31,7 +32,7 @@ from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.kept.kept_objects import plain
 from ganger.domain.workloads.needed_kinds import is_only_read, is_read
 from ganger.domain.workloads.other_kinds import Named, other_kind, parts_of_jobs
-from ganger.domain.workloads.own_kinds import is_declaration, read_declarations
+from ganger.domain.workloads.own_kinds import is_declaration, mismatch_with, read_declarations
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.sources.audit.entries import is_audit_log
 from ganger.sources.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
@@ -421,6 +422,9 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
     asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
     if undeclared:
         read = (seen.object for seen, *_ in releasing(found))
+        for group, kind in sorted({each[:2] for each, _ in undeclared}):
+            other = Kind(name=kind, group=group, versions=(), plural=f"{kind.lower()}s")
+            tally.notes += filter(None, (mismatch_with(each, other) for each in tally.declarations))
         texts = {each: listed.text for each, listed in undeclared}
         jobs = {*(each.kind for each in asked_for), *(each.job_kind.qualified for each in tally.declarations)}
         parts = parts_of_jobs(texts, read, asked, jobs)

@@ -38,7 +38,9 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return not ended.is_blocking
     if runs_elsewhere(case):
         return True
-    if any(each.code in _CANNOT_TELL for each in findings):
+    if any(each.code in _CANNOT_TELL for each in findings) or any(
+        one.misses_declaration for one in job.parts
+    ):
         return None
     blocking = {finding.stage for finding in findings if finding.is_blocking}
     if not blocking.issubset(_OF_SOME_PODS):

@@ -16,7 +16,7 @@ ROLE = ELASTIC_KIND["spec"]["roles"][0]
 
 def reader_of(document):
     (declaration,) = read_declarations([(document, "kinds.yaml")])
-    return DeclaredReader(declaration)
+    return DeclaredReader(declaration, is_of_user=True)
 
 
 def facts_of(document, spec, status=()):
@@ -96,6 +96,30 @@ def test_roles_come_in_the_declared_order_with_their_names_and_minimum():
     facts = facts_of(kind_with(roles=roles), {"tasks": tasks, "head": {}, "shared": template(0)})
     assert [(role.name, role.number) for role in facts.roles] == [("b", 4), ("tasks1", 1), ("head", 1)]
     assert (facts.minimum, facts.order.later, facts.unchecked) == (4, ("head",), ())
+
+
+def test_a_role_can_be_its_own_template():
+    roles = [
+        {"path": path, "template": ".", "replicas": ".replicas"} for path in (".spec.worker", ".spec.more[*]")
+    ]
+    spec = {"worker": {"replicas": 3, **template()}, "more": [template(1)]}
+    facts = facts_of(kind_with(roles=roles), spec)
+    assert [(role.name, role.number, role.path[-1]) for role in facts.roles] == [
+        ("worker", 3, "worker"),
+        ("more0", 1, 0),
+    ]
+    assert facts.assumed == (
+        "The path .replicas of its JobKind finds nothing in more0, so 1 Pod is assumed.",
+    )
+    assert SECRET not in str(facts)
+
+
+def test_a_wildcard_keeps_no_number_of_env():
+    reader = reader_of(with_role(path=".spec.*", replicas=".PIN"))
+    assert (
+        b"4711"
+        not in picked(reader.declared, {**elastic_job("wren", 0), "spec": {"env": {"PIN": 4711}}}).body
+    )
 
 
 @pytest.mark.parametrize(

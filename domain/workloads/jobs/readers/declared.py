@@ -10,6 +10,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.job_kind import (
     EACH_ITEM,
     EACH_VALUE,
+    ITSELF,
     ROOT,
     EndDeclaration,
     JobKind,
@@ -37,12 +38,14 @@ class _FoundRole(NamedTuple):
     declaration: RoleDeclaration
     pods: PodRole
     least: int | None
+    lacks_replicas: bool
 
 
 class DeclaredReader(JobReader):
     """Unless its declaration says how a job ends, the status is read as that of an unknown kind is."""
 
-    def __init__(self, declaration: JobKind) -> None:
+    def __init__(self, declaration: JobKind, *, is_of_user: bool = False) -> None:
+        self.is_of_user = is_of_user
         self.declaration, spec, kind = declaration, declaration.spec, declaration.job_kind
         self.controller, self.name_label = spec.operator or UNKNOWN_CONTROLLER, spec.name_label or ""
         self.managers, self.retries_on_change = spec.managers, spec.retries_on_change
@@ -86,6 +89,11 @@ class DeclaredReader(JobReader):
                 ),
             ),
         )
+        if self.is_of_user:
+            guessed = (each for each in found if each.lacks_replicas)
+            sentence = "The path {} of its JobKind finds nothing in {}, so 1 Pod is assumed."
+            assumed = (sentence.format(each.declaration.replicas, each.pods.name) for each in guessed)
+            facts = facts._replace(assumed=tuple(assumed))
         if self._general is None:
             return facts._replace(
                 succeeded=self._end(job, spec.succeeded), failed=self._end(job, spec.failed)
@@ -134,13 +142,14 @@ class DeclaredReader(JobReader):
         marks = {role.label: name} if role.label else {}
         labels = {self.name_label: job.at("metadata").text("name")} if self.name_label else {}
         number = _Field.at(section, role.replicas, job).number()
-        number = role.default_replicas if number is None else number
+        lacks_replicas = number is None and bool(role.replicas) and role.default_replicas is None
+        number = next(each for each in (number, role.default_replicas, 1) if each is not None)
         template = _Field.at(section, role.template, job)
         if role.if_missing != "Invalid" and template.section.fields.get(template.name) is None:
             pods = PodRole(name, number, None, (), tuple(marks.items()))
         else:
             pods = template.section.role(name, number, marks, labels, template.name)
-        return _FoundRole(role, pods, _Field.at(section, role.min_replicas, job).number())
+        return _FoundRole(role, pods, _Field.at(section, role.min_replicas, job).number(), lacks_replicas)
 
     def _end(self, job: Section, end: EndDeclaration | None) -> Quoted | None:
         if end is None:
@@ -162,6 +171,11 @@ class _Field(NamedTuple):
     def at(cls, start: Section, path: str, job: Section | None = None) -> "_Field":
         if not path:
             return cls(Section({}), "")
+        if path == ITSELF:
+            name: Any = start.path[-1]  # the index of an item works as a key, too
+            return cls(
+                Section({name: start.fields if "spec" in start.fields else None}, start.path[:-1]), name
+            )
         *above, name = steps_of(path.removeprefix(ROOT))
         return cls((job if job and path.startswith(ROOT) else start).at(*above), name)
 

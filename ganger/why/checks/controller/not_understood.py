@@ -16,6 +16,7 @@ from ganger.why.checks.controller.ended import deletion_of
 from ganger.why.checks.started import runs_elsewhere
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
+_CORRECT_KIND: Final = Remedy(kind="nextStep", phrase=("compare the job with the paths in its JobKind",))
 
 
 class NotUnderstoodCheck(Check):
@@ -36,6 +37,7 @@ class NotUnderstoodCheck(Check):
                 summary=("ganger cannot fully evaluate ", doubted.ref),
                 clauses=((doubted.problem,),),
                 not_judged=(doubted.ref.kind,),
+                remedies=(_CORRECT_KIND,) * doubted.misses_declaration,
             )
         is_asked = top.ref == case.ref and case.state.observed is not None
         if is_asked and top.manifest is None and case.once(deletion_of) is None and not needs_no_room(case):
