@@ -12,16 +12,20 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
+from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
+from ganger.whatif.unchecked import with_extenders, with_unlisted_capacity
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import further_step
+from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import advised
 
@@ -38,9 +42,14 @@ def with_help(
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
     case = case.for_its_scheduler()
+    limits = with_unlisted_capacity(case, findings_of(case))[0]
+    case = with_extenders(case)
     found = advised(case, SearchBudget(None, late))
-    remedies, made = found.remedies, {ref for ref, change in applied.items() if change == "created"}
+    remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
+    remedies += [each for each in found.remedies if each not in remedies]
+    made = {ref for ref, change in applied.items() if change == "created"}
     if Ref.of(job.subject) in made:
+        remedies += _for_all_pods(case, {each.kind for each in remedies}, late)
         made.update(_made_for(case.job, before))
         remedies = [_before_submission(case, each, made) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
@@ -52,6 +61,17 @@ def with_help(
         would_help=helpful_changes(shown, Audience(job.namespace)),
         would_help_cut_off=bool(found.not_tried),
     )
+
+
+def _for_all_pods(case: Case, known: Collection[str], late: Callable[[], bool]) -> list[Remedy]:
+    """Return further changes of a new job. The search spares bound Pods, but these exist only in the fork."""
+    if not case.job.bound:
+        return []
+    gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
+    found = advised(case.on(case.trial().assume(gone)), SearchBudget(None, late)).remedies
+    return [
+        one for one in found if one.edits and one.kind not in known and one.subjects == (case.ref.subject,)
+    ]
 
 
 def _with_outlook(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:

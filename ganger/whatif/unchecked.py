@@ -7,13 +7,13 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding
+from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named
 from ganger.domain.workloads.controllers.gangs import queues_of
 from ganger.domain.workloads.controllers.kueue import assumed_labels, is_admitted_in_parts, queue_of
 from ganger.domain.workloads.controllers.named_queues import named_queues
-from ganger.domain.workloads.controllers.unlisted_capacity import new_nodes_for, of_extenders
+from ganger.domain.workloads.controllers.unlisted_capacity import new_nodes_for, of_extenders, plenty_on_nodes
 from ganger.domain.workloads.creation.added_tolerations import assumptions
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
@@ -24,6 +24,7 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.pod_faults import pods_needed
+from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
 _LACKS: Final = frozenset(
@@ -100,6 +101,9 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     lacking = +Counter({one: n - max(spare, 0) - room.places_for({one: n}) for one, n in shapes.items()})
     if hidden and not lacking:
         return findings, f"a scheduler extender seems to manage {named(hidden)}, which no node lists"
+    if hidden:  # another lack is the cause
+        causes = [each for each in findings_of(with_extenders(case)) if each.needs_change] or causes
+        findings = [*causes, *(each for each in findings if not each.needs_change)]
     codes = {each.code for each in causes}
     if (
         not pods
@@ -109,14 +113,26 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
         return findings, ""
     cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can keep any Pod out
     answers = (new_nodes_for(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases)
-    may_come, limit = max(answers)
+    may_come, limit, way_out = max(answers)
     if may_come:
         return findings, f"the present nodes are not enough, but {may_come}"
     summary, clause = ("Karpenter cannot add enough nodes",), (limit,)
     at_limit = Finding(
-        code=Code.SCHEDULING_NO_SCALE_UP, status=Effect.BLOCKS, summary=summary, clauses=(clause,)
+        code=Code.SCHEDULING_NO_SCALE_UP,
+        status=Effect.BLOCKS,
+        summary=summary,
+        clauses=(clause,),
+        remedies=(Remedy(kind="scaleUp", phrase=(way_out,)),),
     )
     return [*findings, at_limit] if limit else findings, ""
+
+
+def with_extenders(case: Case) -> Case:
+    """Return `case` on nodes that have plenty of what an extender hands out, so that it is not blamed."""
+    asked = {name for each in unplaced_pods(case) for pod in each.pods for name, _ in pod.spec.shape.requests}
+    if case.state.observed is None or not (hidden := of_extenders(case.state, asked)):
+        return case
+    return case.after(plenty_on_nodes(case.state, hidden)) or case
 
 
 def _without(shape: PodShape, resources: Container[str]) -> PodShape:

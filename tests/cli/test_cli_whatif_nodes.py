@@ -116,7 +116,7 @@ def test_new_nodes_have_the_daemons_of_their_model_and_no_cordon(ganger, dump):
     ask = dump(node("a", cpu="8", unschedulable=True), daemon, *waiting)
 
     told = ganger(*ask, "--add-nodes", "2", "--like", "a").out
-    assert told.startswith("1 of 1 jobs affected: 1 starts\n")
+    assert told.startswith("1 of 1 jobs affected: 1 starts only in part\n")
     assert "4 Pods Scheduled, on a-1, a-2" in told
     assert "web-" not in told.partition("Still waiting")[0]
 

@@ -72,6 +72,10 @@ def nodes_to_add(told):
     return {each.for_job for each in told.would_help if each.kind == "addNodes" and each.proved}
 
 
+def kinds_of_tested(told):
+    return {each.kind for each in told.would_help if each.proved}
+
+
 @pytest.mark.parametrize(
     "kind", sorted({OWN_KIND, *(each.declared.name for each in READERS)} - WITHOUT_TEMPLATES)
 )
@@ -86,6 +90,7 @@ def test_each_kind_gets_the_verdict_the_count_and_the_nodes_of_why(kind, size, g
     after = submitted(cluster, list(map(as_written, sample.written)))
     assert after.starts is (lacking <= 0), after
     if lacking > 0:
+        without_pods = answer([*cluster, *sample.written], after.subject, forks=200)
         pods = [each for each in sample.children if each["kind"] == "Pod"]
         for index, each in enumerate(pods[: nodes * 8 // gpus]):
             each["spec"]["nodeName"], each["status"] = f"n{index % nodes}", {"phase": "Running"}
@@ -95,3 +100,8 @@ def test_each_kind_gets_the_verdict_the_count_and_the_nodes_of_why(kind, size, g
         assert re.search(counted, after.cause)
         assert re.search(counted, before.findings[0].summary)
         assert nodes_to_add(after) == nodes_to_add(before) == {lacking}
+        assert kinds_of_tested(after) >= kinds_of_tested(before) | kinds_of_tested(without_pods)
+        # No operator runs here. So `why` offers a change of the Pods that an operator composes without proof.
+        assert kinds_of_tested(after) <= {
+            each.kind for each in (*before.would_help, *without_pods.would_help)
+        }

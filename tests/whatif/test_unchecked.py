@@ -4,6 +4,7 @@ import pytest
 
 from ganger.domain.errors import BadRequest
 from ganger.testing.manifests import GPU, node, pod
+from support.objects.sample_jobs import SAMPLES
 from support.objects.submitted_jobs import (
     OVER,
     POLICIES,
@@ -117,6 +118,26 @@ def test_an_extender_may_help_if_only_its_resource_is_lacking(submit, scheduler,
     objects = cluster_of(running(sign, spec if sign == "user" else None))
     (found,) = submit(objects, with_memory(job(1, gpus, schedulerName=scheduler)))
     assert (found.starts, "extender" in found.not_judged) == (starts, starts is None)
+
+
+def test_the_resource_of_an_extender_is_not_blamed_for_another_lack(submit):
+    (found,) = submit(cluster_of(running("hami-device-plugin-1")), with_memory(job(1, 9)))
+    assert found.starts is False
+    assert found.would_help
+    assert MEMORY not in str((found.findings, found.would_help))
+
+
+def test_the_limit_of_a_node_pool_is_raised_until_karpenter_may_help(submit):
+    (found,) = submit(of_karpenter(pool(limits={GPU: 16}, types=["large"])), job(6, 8))
+    assert found.would_help[0].change == f"raise spec.limits of NodePool a to at least 32 {GPU}"
+
+
+def test_a_request_that_an_operator_composes_is_not_called_a_value_of_the_manifest(submit):
+    spark = SAMPLES["SparkApplication.sparkoperator.k8s.io"](2, 16).written[-1]
+    (found,) = submit(cluster_of(), spark | {"metadata": {"name": "a", "namespace": "default"}})
+    (lower,) = (each.change for each in found.would_help if each.kind == "lowerRequest")
+    assert "template" not in lower
+    assert "with what its operator adds" in lower
 
 
 def with_storage(*objects):

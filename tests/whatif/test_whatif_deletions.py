@@ -69,3 +69,18 @@ def test_a_job_that_does_not_exist_is_an_error_with_similar_names(whatif):
     code, out, err = whatif(_under_a_quota(), "--delete", "job/olt", "-n", "team")
     assert (code, out) == (2, "")
     assert err.endswith("similar: job/old\n")
+
+
+def test_a_job_that_gets_only_some_of_its_pods_starts_in_part(whatif):
+    spec = spec_of({"cpu": "1"})
+    old, new = job(spec, 1, name="old"), job(spec, 2)
+    small = NODE | {"status": NODE["status"] | {"allocatable": {"cpu": "1", "pods": "9"}}}
+    pods = [pod("old-0", old), pod("new-0", new), pod("new-1", new)]
+    for each in pods:
+        each["spec"] = each["spec"] | {"containers": spec["containers"]}
+    for each in pods[1:]:
+        each["spec"].pop("nodeName")
+        each["status"] = {"phase": "Pending"}
+    told = whatif([small, old, new, *pods], "--delete", "job/team/old").out
+    assert "1 starts only in part" in told
+    assert "Still waiting" in told

@@ -8,10 +8,12 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from ganger.domain.findings.edits import ChangeObject, Manifest
+from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import Requirement, equality, selects, term_of
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
+from ganger.domain.kube.resources import CPU, MEMORY, amounts_of, quantity_of
 from ganger.domain.kube.taints import Taint, taint_of, tolerated
 from ganger.domain.kube.wording import named
 from ganger.domain.state.state import State
@@ -34,10 +36,14 @@ _OF_HAMI: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpume
 
 
 class NewNodes(NamedTuple):
-    """A clause on the autoscaler that `may_come` to help, or on the `limit` that keeps it from that."""
+    """A clause on the autoscaler that `may_come` to help, or on the `limit` that keeps it from that.
+
+    `way_out` is the instruction that lifts the limit.
+    """
 
     may_come: str = ""
     limit: str = ""
+    way_out: str = ""
 
 
 class _Pool(NamedTuple):
@@ -48,6 +54,7 @@ class _Pool(NamedTuple):
     taints: Sequence[Taint]
     left: Mapping[str, int]
     sizes: Sequence[Mapping[str, int]]
+    limits: Mapping[str, int]
 
 
 def new_nodes_for(state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool) -> NewNodes:
@@ -67,9 +74,14 @@ def new_nodes_for(state: State, lacking: Mapping[PodShape, int], *, is_about_tai
     useful: set[str] = set()
     for shape, number in lacking.items():
         suitable = [each for each in pools if _suits(each, shape)]
+        if not suitable:
+            return NewNodes()
         if sum(_places(each, shape) for each in suitable) < number:
-            names = named([each.name for each in suitable])
-            return NewNodes(limit=names and f"spec.limits of NodePool {names} allows too few new nodes")
+            limit = (
+                f"spec.limits of NodePool {named([each.name for each in suitable])} allows too few new nodes"
+            )
+            rest = number - sum(_places(each, shape) for each in suitable[1:])
+            return NewNodes(limit=limit, way_out=_raised_limits(suitable[0], shape, rest))
         useful.update(each.name for each in suitable if _places(each, shape))
     return NewNodes(f"Karpenter may add nodes to NodePool {named(sorted(useful))}")
 
@@ -84,6 +96,16 @@ def of_extenders(state: State, asked: Iterable[str]) -> list[str]:
         used.update(_OF_HAMI)
     unlisted = used.intersection(asked) - listed_resources(state)
     return sorted(name for name in unlisted if "/" in name and state.devices.class_for(name) is None)
+
+
+def plenty_on_nodes(state: State, resources: Iterable[str]) -> list[ChangeObject]:
+    """Return the edits after which no node lacks `resources`."""
+    plenty = dict.fromkeys(resources, str(_ANY_NUMBER))
+
+    def rewrite(node: Manifest) -> None:
+        node.setdefault("status", {}).setdefault("allocatable", {}).update(plenty)
+
+    return [ChangeObject(NODE.name, name, rewrite) for name in state.nodes.names()]
 
 
 @once_per_state
@@ -123,12 +145,13 @@ def _pools(state: State) -> Iterator[_Pool]:
             {"matchExpressions": [each.fields for each in template.at("spec").each("requirements")]}
         )
         requirements = (*stated.labels, *(equality(*each) for each in labels.items()))
+        limits = amounts_of(spec.at("limits").fields)
         left = {
             resource: limit - sum(_size(each).get(resource, 0) for each in own)
-            for resource, limit in amounts_of(spec.at("limits").fields).items()
+            for resource, limit in limits.items()
         }
         taints = [taint_of(each.fields) for each in template.at("spec").each("taints")]
-        yield _Pool(name, requirements, taints, left, _sizes(requirements, nodes))
+        yield _Pool(name, requirements, taints, left, _sizes(requirements, nodes), limits)
 
 
 def _sizes(requirements: Iterable[Requirement], nodes: Iterable[NodeFacts]) -> list[Mapping[str, int]]:
@@ -177,6 +200,23 @@ def _places(pool: _Pool, shape: PodShape) -> int:
         nodes = (max(left, 0) // size[name] for name, left in pool.left.items() if size.get(name))
         places += min(nodes, default=_ANY_NUMBER) * _pods_on(size, shape)
     return places
+
+
+def _raised_limits(pool: _Pool, shape: PodShape, number: int) -> str:
+    """Return the instruction that lets `pool` add nodes for `number` Pods, of the size that takes most."""
+    exact = {name: int(amount) for name, amount in shape.requests}
+    size = max(pool.sizes or [exact], key=lambda each: _pods_on(each, shape))
+    nodes = -(-number // _pods_on(size, shape))
+    needs = {name: nodes * size.get(name, 0) for name in pool.left}
+    lacks = {
+        name: max(needs[name], name in (CPU, MEMORY, "nodes")) - left for name, left in pool.left.items()
+    }
+    raised = (
+        f"{quantity_of(name, pool.limits[name] + lack)} {name}"
+        for name, lack in sorted(lacks.items())
+        if lack > 0
+    )
+    return f"raise spec.limits of NodePool {pool.name} to at least {' and '.join(raised)}"
 
 
 def _pods_on(size: Mapping[str, int], shape: PodShape) -> int:

@@ -37,6 +37,7 @@ NO_JOB = "Cannot tell whether a job would start: no job was found among the mani
 _MOST_WAITING_LINES = 5
 _EFFECTS = {
     "starts": ("starts", "start"),
+    "in part": ("starts only in part", "start only in part"),
     "spared": ("is not preempted", "are not preempted"),
     "moves": ("runs on other nodes", "run on other nodes"),
     "waits": ("then waits", "then wait"),
@@ -372,7 +373,7 @@ def _effects_on_others(found: WhatIf) -> str:
     other = "other " if found.submitted else ""
     drained = [job for job in found.jobs if job.evicted]
     if drained:
-        parts.append(f"The drain stops Pods of {_so_many(len(drained), 'job')}{_effects(drained)}")
+        parts.append(f"The drain stops Pods of {_so_many(len(drained), 'job')}{_effects(drained, found)}")
     if found.drain and found.drain.unfinished:
         parts.append("The drain has not ended")
     others = [job for job in found.jobs if not job.evicted]
@@ -382,7 +383,7 @@ def _effects_on_others(found: WhatIf) -> str:
         parts.append(f"{_so_many(len(found.admissions), f'{other}Workload')} of Kueue affected")
     elif differ:
         jobs = _so_many(differ, "other job") if drained or other else f"{differ} of {compared} jobs"
-        parts.append(f"{jobs} affected{_effects(others)}")
+        parts.append(f"{jobs} affected{_effects(others, found)}")
     elif not drained and all(job.starts is not None for job in found.submitted):
         otherwise = " otherwise" if found.taint_evictions else ""
         parts.append(f"No {other}jobs affected{otherwise}")
@@ -391,9 +392,12 @@ def _effects_on_others(found: WhatIf) -> str:
     return ". ".join(parts)
 
 
-def _effects(jobs: Sequence[JobDifference]) -> str:
+def _effects(jobs: Sequence[JobDifference], found: WhatIf) -> str:
     """`: 1 starts, 2 then wait`, or nothing."""
-    counts = Counter[str](job.effect for job in jobs)
+    waiting = {job for cause in found.waiting_by_cause for job in cause.jobs}
+    counts = Counter(
+        "in part" if job.effect == "starts" and job.job in waiting else job.effect for job in jobs
+    )
     told = [
         f"{counts[each]} {number_of(counts[each], *words)}"
         for each, words in _EFFECTS.items()

@@ -57,7 +57,7 @@ def _create_above(context: SearchContext) -> Remedy | None:
         return None
     return Remedy(
         kind="create",
-        phrase=(f"create the missing {entity.kind} {entity.key} (tested with the basic policy)",),
+        phrase=(f"create the missing {entity.kind} {entity.key}, for example with the basic policy",),
         edits=(PutObject(made),),
         subjects=(entity.name,),
     )

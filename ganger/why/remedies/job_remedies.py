@@ -165,7 +165,13 @@ class _UsersObjects:
                 edits = (*(edit for edit in edits if edit not in of_pods), *of_job)
         name = f" {roles[0].name}" if len(roles) == 1 < len(self._roles) else ""
         what = "Pods" if ref.kind == POD_GROUP else f"template{name}"
-        phrase = (change.phrase[0], f" the {what} of ", ref, *further_step(self._case, is_template=True))
+        note = ""
+        if ref.kind != POD_GROUP and not all(role.path for role in roles):  # no manifest has these values
+            what = f"{name} Pods".lstrip()
+            if change.kind == "lowerRequest":
+                note = "; that is the Pod's request, with what its operator adds"
+        step = further_step(self._case, is_template=True)
+        phrase = (change.phrase[0], f" the {what} of ", ref, *step, *filter(None, [note]))
         commands = commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
         return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
 

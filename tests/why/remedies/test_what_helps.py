@@ -324,13 +324,13 @@ CASES = [
     pytest.param(
         then([node("n1"), *gang(1)]),
         "Pod/default/trainer-0",
-        ["create the missing PodGroup default/trainer (tested with the basic policy)"],
+        ["create the missing PodGroup default/trainer, for example with the basic policy"],
         id="a group that is missing",
     ),
     pytest.param(
         then([node("n1"), *leaf("one", 1, [1], parent="top")]),
         "PodGroup/default/one",
-        ["create the missing CompositePodGroup default/top (tested with the basic policy)"],
+        ["create the missing CompositePodGroup default/top, for example with the basic policy"],
         id="a parent that is missing",
     ),
     pytest.param(

@@ -183,7 +183,11 @@ class CronJobReader(JobReader):
         job = spec.at("jobTemplate", "spec")
         role = job.role("main", pods_at_once(job), {}, {})
         return JobFacts(
-            (role,), _stated_minimum(job), suspended=spec.if_true("suspend"), zero=job.if_zero("parallelism")
+            (role,),
+            _stated_minimum(job),
+            suspended=spec.if_true("suspend"),
+            zero=job.if_zero("parallelism"),
+            makes={BatchJobReader.declared.name: 1},
         )
 
     def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:

@@ -26,10 +26,10 @@ from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.wording import named
 from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_of
+from ganger.domain.workloads.creation.object_counts import count_excesses
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
 from ganger.domain.workloads.jobs.ownership import ownership_in
-from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
     RESOURCE_QUOTA,
@@ -62,19 +62,22 @@ class QuotaGap(NamedTuple):
     hard: int
     used: int
     needed: int
+    refused: int = 0
+    """What earlier jobs of a change lack. They take a raise first."""
 
     def text(self, amount: int) -> str:
         return quantity_of(resource_of(self.name), amount)
 
     @property
     def enough(self) -> str:
-        return self.text(round_quota(resource_of(self.name), self.used + self.needed))
+        return self.text(round_quota(resource_of(self.name), self.used + self.refused + self.needed))
 
     @property
     def clause(self) -> Phrase:
         allows = f" allows {self.text(self.hard)} {self.name.removeprefix('requests.')}"
         if not self.used:
-            return self.quota, f"{allows}, and the Pods need {self.text(self.needed)}"
+            who = "the job needs" if self.name.startswith(_OBJECTS) else "the Pods need"
+            return self.quota, f"{allows}, and {who} {self.text(self.needed)}"
         if self.used >= self.hard:
             return (
                 self.quota,
@@ -97,7 +100,8 @@ class QuotaExceeded(CreationCheck):
         quotas = {each["metadata"]["name"]: each for each in readable}
         refusal = self.refusal(case)
         demands = demands_of(case, quotas)
-        if of_parts := list(_gaps_of_parts(case, quotas)):
+        excesses = count_excesses((case.original or case).state, case.state, case.job, quotas)
+        if of_parts := [QuotaGap(_ref(case, each.quota), *each[1:]) for each in excesses]:
             yield _finding(
                 case, None, demands, quotas, uses_of(case, list(quotas.values())), refusal, of_parts
             )
@@ -136,25 +140,6 @@ class QuotaExceeded(CreationCheck):
             yield from retried(case, refusal)
         elif refusal is not None:
             yield _reported(case, refusal)
-
-
-def _gaps_of_parts(case: Case, quotas: Mapping[str, Json]) -> Iterator[QuotaGap]:
-    """The quotas of objects, such as `count/jobs.batch`, that have no room for the parts of the job."""
-    top = case.job.parts[0] if case.job.parts else None
-    if top is None or top.facts is None:
-        return
-    wanted = Counter(top.facts.makes)
-    if top.declared and case.original and case.original.get(top.declared, top.ref.name) is None:
-        wanted[top.declared.name] += 1  # it is being submitted, so the quota has not counted it
-    for kind, number in wanted.items():
-        declared = readers_in(case.state)[kind].declared
-        name = f"count/{declared.kind.plural}.{declared.kind.group}"
-        lacking = number - sum(part.declared is declared for part in case.job.parts[1:])
-        for quota, manifest in quotas.items() if lacking > 0 and case.has_read(declared) else ():
-            hard = hard_of(manifest).get(name)
-            used = quota_amounts((manifest.get("status") or {}).get("used")).get(name, 0)
-            if hard is not None and used + lacking > hard:
-                yield QuotaGap(_ref(case, quota), name, hard, used, lacking)
 
 
 def _has_room(quota: Json, needed: Counter[str]) -> bool:

@@ -1,0 +1,84 @@
+"""What jobs take of the quotas of objects, such as `count/jobs.batch`.
+
+The API server goes by the status of a quota. On a copy of the cluster no controller renews that status. So
+what a change has added before a job is added to it, and what the change has removed is subtracted.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import NamedTuple
+
+from msgspec import json
+
+from ganger.domain.creation.containers import Json
+from ganger.domain.creation.quotas import hard_of, quota_amounts
+from ganger.domain.state.read_objects import ReadObject
+from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.reader import JobReader
+from ganger.domain.workloads.jobs.registry import readers_in
+from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.read_kinds.objects import is_kind_read
+
+
+class CountExcess(NamedTuple):
+    """`quota` allows `hard` of `name`. Earlier jobs want `refused` more than are `used`."""
+
+    quota: str
+    name: str
+    hard: int
+    used: int
+    needed: int
+    refused: int
+
+
+def count_excesses(
+    before: State, now: State, job: JobView, quotas: Mapping[str, Json]
+) -> Iterator[CountExcess]:
+    """Yield the `quotas`, which are by name, without room for the objects of `job`.
+
+    `before` is the cluster of which their status speaks.
+    """
+    top = job.parts[0] if job.parts and quotas else None
+    if top is None or top.facts is None or top.declared is None:
+        return
+    namespace, wanted = top.ref.namespace, Counter(top.facts.makes)
+    is_new = top.ref.key not in before.read_objects.get(top.declared.name, {})
+    wanted[top.declared.name] += is_new
+    arrival = now.read_objects[top.declared.name][top.ref.key].arrival if is_new else 0
+    for kind, number in wanted.items():
+        declared = readers_in(now)[kind].declared
+        name = f"count/{declared.kind.plural}.{declared.kind.group}"
+        needed = number - sum(part.declared is declared for part in job.parts[1:])
+        if needed <= 0 or not (is_new or is_kind_read(before, declared, namespace)):
+            continue  # objects that were not read may exist, and the status has then counted them
+        for quota, manifest in quotas.items():
+            if (hard := hard_of(manifest).get(name)) is None:
+                continue
+            seen = [key for key in before.read_objects.get(kind, ()) if key.startswith(f"{namespace}/")]
+            status = quota_amounts((manifest.get("status") or {}).get("used")).get(name, len(seen))
+            kept = max(status - sum(key not in now.read_objects.get(kind, ()) for key in seen), 0)
+            total = kept + _added_count(before, now, kind, namespace, arrival)
+            if total + needed > hard:
+                used = min(total, max(hard, kept))
+                yield CountExcess(quota, name, hard, used, needed, total - used)
+
+
+def _added_count(before: State, now: State, kind: str, namespace: str, arrival: int) -> int:
+    """Count the objects of `kind` that the new jobs which came before `arrival` are, or make."""
+    count = 0
+    for name, reader in readers_in(now).items() if arrival else ():
+        objects: Mapping[str, ReadObject] = now.read_objects.get(name, {})
+        for key in objects.keys() - before.read_objects.get(name, {}).keys():
+            if objects[key].arrival < arrival and key.startswith(f"{namespace}/"):
+                count += (name == kind) + _made_objects(reader, objects[key].body).get(kind, 0)
+    return count
+
+
+@lru_cache(maxsize=4096)
+def _made_objects(reader: JobReader, body: bytes) -> Mapping[str, int]:
+    """Return what a submitted job makes. Each later job of a change asks again."""
+    try:
+        return reader.facts(json.decode(body)).makes
+    except ValueError:  # its own answer says that it is not understood
+        return {}
