@@ -10,15 +10,20 @@ from typing import Any, Final, NamedTuple
 
 from msgspec import DecodeError, json
 
+from ganger.domain.admission import faults
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NODE, POD
+from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.pods_of_jobs import name_in
+from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
+from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
+from ganger.domain.workloads.read_scope import is_not_installed
 from ganger.domain.workloads.validation.batch_rules import GENERATED_LABELS
+from ganger.domain.workloads.validation.manifest_faults import refuse
 
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _MERGE_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -171,13 +176,27 @@ class ServerRefusal(NamedTuple):
 
 def doubt_about_kind(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
     """Return a clause if an `earlier` manifest defines this unserved kind; else raise BadRequest."""
-    version = manifest["apiVersion"]
-    for each in (each for each in earlier if each["kind"] == "CustomResourceDefinition"):
+    if (definition := _definition_of(manifest, earlier)) is not None:
+        return _needing(definition)
+    raise _refused(ref, f'no matches for kind "{ref.kind}" in version "{manifest["apiVersion"]}"')
+
+
+def check_installed(state: State, manifests: Sequence[Manifest], others: Sequence[Manifest]) -> None:
+    """Raise BadRequest for a job whose kind the cluster is known to lack, unless `others` have its CRD."""
+    for each in manifests:
+        reader = readers_in(state).get(qualified_kind(each))
+        if reader and is_not_installed(state, reader.declared.kind) and not _definition_of(each, others):
+            rule = f"the kind is not installed: the cluster does not serve {reader.declared.kind.resource}"
+            refuse(each, [faults.invalid("kind", each["kind"], rule)])
+
+
+def _definition_of(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
+    for each in (each for each in others if each["kind"] == "CustomResourceDefinition"):
         with suppress(KeyError, TypeError):  # the server may not have checked it
             served = {f"{each['spec']['group']}/{one['name']}" for one in each["spec"]["versions"]}
-            if each["spec"]["names"]["kind"] == ref.kind and version in served:
-                return _needing(each)
-    raise _refused(ref, f'no matches for kind "{ref.kind}" in version "{version}"')
+            if each["spec"]["names"]["kind"] == manifest["kind"] and manifest["apiVersion"] in served:
+                return each
+    return None
 
 
 def _needing(manifest: Manifest) -> str:

@@ -111,6 +111,14 @@ def has_listed_all(state: State, kind: Kind) -> bool:
     return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
 
 
+def is_not_installed(state: State, kind: Kind) -> bool:
+    """Whether ganger has listed a running cluster, which does not serve this kind of custom resource."""
+    if state.observed is None or state.observed.source != "api" or not _has_asked_server(state):
+        return False
+    is_unread = is_forbidden(state, kind) or not has_listed_all(state, kind)  # its list may have failed
+    return "." in kind.group and not is_unread and all(name != kind.qualified for name, _ in state.listed)
+
+
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
     """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
 

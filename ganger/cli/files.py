@@ -38,8 +38,8 @@ class PastedText(NamedTuple):
 class Manifests(Sequence[dict[str, Any]]):
     """A sequence of manifests that remembers which one was read last, for error messages."""
 
-    def __init__(self, documents: Sequence[Document]) -> None:
-        self.documents = documents
+    def __init__(self, documents: Sequence[Document], skipped: Sequence[dict[str, Any]] = ()) -> None:
+        self.documents, self.skipped = documents, skipped
         self._reached: Document | None = None
 
     def __len__(self) -> int:
@@ -96,7 +96,7 @@ def read_manifests(
     line and column for malformed files.
     """
     documents: list[Document] = []
-    skipped: Counter[str] = Counter()
+    left_out: list[dict[str, Any]] = []
     for path in paths:
         found = list(_documents_in(path, recursive=recursive))
         if if_saved_cluster and _is_saved_cluster([each.value for each in found]):
@@ -105,9 +105,10 @@ def read_manifests(
             if also is not None and also(document.value):
                 documents.append(document)
             elif is_skipped(document.value):
-                skipped[document.value["kind"]] += 1
+                left_out.append(document.value)
             else:
                 documents += _with_pods_for_job(document)
+    skipped = Counter(each["kind"] for each in left_out)
     if not documents:
         others = f" that matter for scheduling (skipped: {counted(skipped)})" if skipped else ""
         raise CannotDo(f"no objects found in {', '.join(map(str, paths))}{others}")
@@ -115,7 +116,7 @@ def read_manifests(
         note(f"skipped: {counted(skipped)}")
     for kind in sorted(CHANGE_PODS & skipped.keys()):
         warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
-    return Manifests(documents)
+    return Manifests(documents, left_out)
 
 
 def _is_saved_cluster(objects: Sequence[Any]) -> bool:

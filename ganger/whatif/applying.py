@@ -21,7 +21,7 @@ from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_names
 from ganger.domain.workloads.validation.batch_rules import (
     new_zone_faults,
 )
-from ganger.domain.workloads.validation.manifest_faults import refuse
+from ganger.domain.workloads.validation.manifest_faults import manifest_warnings, refuse
 from ganger.domain.workloads.validation.updates import as_updated
 from ganger.whatif.applied_gangs import apply_gang, is_gang
 from ganger.whatif.manifest_checks import check_manifest
@@ -146,4 +146,5 @@ def _apply_read(
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
     cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER)
     change: Change = "created" if known is None else "configured"
-    return RequestOutcome(declared.kind, key, change, manifest, tuple(warnings))
+    ignored = manifest_warnings(manifest, readers_in(state))
+    return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

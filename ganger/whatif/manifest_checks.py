@@ -26,7 +26,8 @@ def check_manifest(
     is_of_user = readers[qualified_kind(manifest)].is_of_user
     hint = ". If it is valid, check the paths in its JobKind" if is_of_user else ""
     if not (is_accepted and is_built_in(manifest)):
-        refuse(manifest, [*manifest_faults(manifest, readers)] or _zone_faults(manifest), hint)
+        found = list(manifest_faults(manifest, readers, is_accepted=is_accepted))
+        refuse(manifest, found or _zone_faults(manifest), hint)
     refuse(manifest, _size_faults(manifest, readers), hint)
 
 

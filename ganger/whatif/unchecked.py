@@ -19,7 +19,7 @@ from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
-from ganger.domain.workloads.validation.manifest_faults import left_to_operator
+from ganger.domain.workloads.validation.manifest_faults import manifest_doubts
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.free_room import FreeRoom
@@ -59,11 +59,13 @@ def doubts_about(
         return
     top = case.job.parts[0]
     stored = _stored(case)
-    yield from unchecked_queues(with_pods, written or stored, queue_of(stored), is_queued=is_queued)
+    yield from unchecked_queues(
+        with_pods, {**stored, **(written or {})}, queue_of(stored), is_queued=is_queued
+    )
     if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
         yield "its PodGroup is made from the Workload of another object, which was not checked"
-    yield from top.facts.unchecked if top.facts else ()
-    yield from left_to_operator(written or {}, readers_in(case.state))
+    yield from (*top.facts.unchecked, *top.facts.excess_minimum) if top.facts else ()
+    yield from manifest_doubts(written or {}, readers_in(case.state))
 
 
 def unchecked_queues(

@@ -241,6 +241,19 @@ def test_what_an_earlier_manifest_would_create_is_no_refusal(ask, needed, given)
 
 
 @needs_assets
+def test_a_kind_that_is_not_installed_is_refused_without_a_dry_run_too(ask, plane):
+    roles = {"Worker": {"replicas": 1, "template": template()}}
+    given = manifest("kubeflow.org/v2beta1", "MPIJob", "train", spec={"mpiReplicaSpecs": roles})
+    its_definition = definition("MPIJob", "kubeflow.org", "v2beta1")
+    assert "no matches for kind" in kubectl_apply(plane[1], [given], "--dry-run=server").stderr
+    result = ask([given], "--dry-run=none")
+    assert (result.code, "the kind is not installed" in " ".join(result.err.split())) == (2, True)
+    assert ask([its_definition, given], "--dry-run=none").code == 0
+    assert not kubectl_apply(plane[1], [its_definition]).stderr
+    wait_until(lambda: ask([given], "--dry-run=none").code == 0, "MPIJobs are served")
+
+
+@needs_assets
 def test_a_deleted_job_is_replaced_and_not_patched(ask):
     result = ask([job("old", template(image="other"))], "--delete", "jobs/old")
     assert (result.code, result.out.splitlines()[0]) == (0, "Job default/old would start")

@@ -8,7 +8,7 @@ import pytest
 from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.keeping import picked
-from ganger.domain.workloads.validation.manifest_faults import left_to_operator, manifest_faults
+from ganger.domain.workloads.validation.manifest_faults import manifest_doubts, manifest_faults
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.editing import declared_for
@@ -96,7 +96,7 @@ def test_the_template_of_any_kind_has_the_faults_that_it_has_in_a_job(holding):
     for kind, changes, field in NEW:
         if kind == "Job" and all(path.startswith(POD) and path != f"{POD}.restartPolicy" for path in changes):
             job = holding(manifest(kind, changes))
-            found = [*map(str, manifest_faults(job, READER_OF)), *left_to_operator(job, READER_OF)]
+            found = [*map(str, manifest_faults(job, READER_OF)), *manifest_doubts(job, READER_OF)]
             assert [f"{field}: " in each for each in found[:1]] == [True] * bool(field), (changes, found)
 
 

@@ -168,6 +168,15 @@ class JobFacts(NamedTuple):
         )
 
     @property
+    def excess_minimum(self) -> tuple[str, ...]:
+        """A clause if it needs more Pods than it wants. What its operator does then is not known."""
+        number, least = sum(role.number for role in self.roles), self.minimum or 0
+        clause = (
+            f"its minimum is {least} Pods, but it has only {number}, so it may be refused or wait for ever"
+        )
+        return (clause,) if least > number else ()
+
+    @property
     def has_ended(self) -> bool:
         return self.succeeded is not None or self.failed is not None
 
@@ -269,6 +278,9 @@ class JobReader(ABC):
 
     retries_on_change: bool = False
     """Whether its controller waits up to 1000 s after a refusal, unless the job is changed in any way."""
+
+    preserves_unknown_fields: bool = False
+    """Whether its CRD takes any field in a Pod template."""
 
     makes_first: str = ""
     """The kind of group without which its controller makes no Pod."""

@@ -41,6 +41,8 @@ CONDITIONS: Final[Fields] = {
     "message": Value.TEXT,
 }
 
+MOST_POD_SETS: Final = 18
+"""Of a Workload of Kueue 0.19. Earlier versions allow 10 or 8."""
 MIN_PARALLELISM: Final = "kueue.x-k8s.io/job-min-parallelism"
 """The annotation of a Job that Kueue may admit with fewer Pods."""
 ADMISSION_GATES: Final = "kueue.x-k8s.io/admission-gated-by"

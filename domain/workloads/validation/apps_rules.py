@@ -6,6 +6,7 @@ Source: dry runs on Kubernetes 1.34.
 from collections.abc import Collection
 
 from ganger.domain.admission import faults, names
+from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.workloads.validation import apps
 from ganger.domain.workloads.validation.templates import (
@@ -42,12 +43,18 @@ def stateful_set_faults(made: apps.StatefulSet) -> Faults:
 
 
 def _spec_faults(spec: apps.SelectedPods, claimed: Collection[str] = ()) -> Faults:
-    pod, at = pod_of(spec.template), "spec.template.spec.restartPolicy"
+    pod = pod_of(spec.template)
     yield from negative_faults("spec", spec)
     yield from selection_faults("spec", spec.selector, pod)
     if spec.selector is not None and not (spec.selector.match_labels or spec.selector.match_expressions):
         yield faults.invalid("spec.selector", {}, "must not be empty")
-    yield from (each for each in template_faults("spec.template", pod, claimed) if each.field != at)
+    yield from replica_faults("spec.template", pod, claimed)
+
+
+def replica_faults(path: str, pod: Pod, claimed: Collection[str]) -> Faults:
+    """Yield the errors in the template at `path`, whose Pods must run until they are deleted."""
+    at = f"{path}.spec.restartPolicy"
+    yield from (each for each in template_faults(path, pod, claimed) if each.field != at)
     yield from choice_faults(at, pod.asked.restart_policy, ("Always",))
     if pod.asked.active_deadline_seconds is not None:
-        yield faults.forbidden("spec.template.spec.activeDeadlineSeconds", "not supported in this kind")
+        yield faults.forbidden(f"{path}.spec.activeDeadlineSeconds", "not supported in this kind")

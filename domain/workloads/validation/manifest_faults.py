@@ -28,7 +28,12 @@ from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
 from ganger.domain.workloads.kept.declaration import Fields, Value
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 from ganger.domain.workloads.validation import apps, batch
-from ganger.domain.workloads.validation.apps_rules import deployment_faults, set_faults, stateful_set_faults
+from ganger.domain.workloads.validation.apps_rules import (
+    deployment_faults,
+    replica_faults,
+    set_faults,
+    stateful_set_faults,
+)
 from ganger.domain.workloads.validation.batch_rules import (
     INDEXED,
     cron_job_faults,
@@ -37,11 +42,14 @@ from ganger.domain.workloads.validation.batch_rules import (
 )
 from ganger.domain.workloads.validation.placeholders import values_in
 from ganger.domain.workloads.validation.templates import pod_of, runtime_faults, template_faults
+from ganger.domain.workloads.validation.unread_fields import near_misses, stray_resources
 
 _S = TypeVar("_S", bound=Struct)
 _Readers = Mapping[str, JobReader]
 
 _MOST_NAMED: Final = 3
+_UNKNOWN: Final = "unknown field: check its spelling and its indentation"
+_ABOUT_RESOURCES: Final = re.compile(r"\.(?:limits?|requests?|resources?(?:PerNode)?)[.\[]", re.IGNORECASE)
 _NEWER: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")
 """Fields behind the gates VolumeBindMountOptions and PodDefaultNetwork, which the structs do not have."""
 _BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
@@ -58,10 +66,10 @@ _QUANTITY: Final = re.compile(
     r"|emptyDir\.sizeLimit|resourceFieldRef\.divisor)$"
 )
 _FILLED_IN: Final = re.compile(
-    r"\.(?:containers|restartPolicy|\w*[cC]ontainers\[\d+\]\.(?:image|name|resources\.limits)"
+    r"\.(?:completions|containers|restartPolicy|\w*[cC]ontainers\[\d+\]\.(?:image|name|resources\.limits)"
     r"|volumeMounts\[\d+\]\.name)$"
 )
-"""The fields of a Pod template that an operator or a LimitRange can set, and mounts of added volumes."""
+"""The fields of a template that an operator or a LimitRange can set, and mounts of added volumes."""
 _CLAIM_NAME: Final = re.compile(r"\.volumeClaim\w+\[.*\.metadata\.name$")
 
 
@@ -73,13 +81,17 @@ class _WrittenTemplate(NamedTuple):
     is_of_job: bool = False
 
 
-def manifest_faults(manifest: Mapping[str, Any], readers: _Readers) -> Faults:
-    """Yield the errors of a Pod or a job, and of the objects that it wraps."""
+def manifest_faults(manifest: Mapping[str, Any], readers: _Readers, *, is_accepted: bool = False) -> Faults:
+    """Yield the errors of a Pod, a job or an object with its templates, and of the objects that it wraps.
+
+    If it `is_accepted` by an API server, an unknown field is no error.
+    """
     kind = qualified_kind(manifest)
-    if kind not in _BUILT_IN and kind not in readers:
+    if kind not in _BUILT_IN and _kept_of(kind, readers) is None:
         return
     found = [fault for fault, is_certain in _faults(manifest, readers) if is_certain]
-    yield from found or _quantity_faults(manifest)
+    unknown = [] if is_accepted else list(filter(_is_unknown, found))
+    yield from unknown or [each for each in found if not _is_unknown(each)] or _quantity_faults(manifest)
 
 
 def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError], hint: str = "") -> None:
@@ -98,11 +110,25 @@ def is_built_in(manifest: Mapping[str, Any]) -> bool:
     return qualified_kind(manifest) in _BUILT_IN
 
 
-def left_to_operator(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
-    """Yield a clause for each fault of a template that its operator may mend."""
-    for fault, is_certain in () if qualified_kind(manifest) in _BUILT_IN else _faults(manifest, readers):
-        if not is_certain:
+def manifest_doubts(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
+    """Yield a clause for each part of a job that was not refused, and that may still be a mistake."""
+    if is_built_in(manifest):
+        return
+    for fault, is_certain in _faults(manifest, readers):
+        if _is_misplaced(manifest, fault):
+            yield f"its unknown field {fault.field} looks like misplaced limits or requests"
+        elif not (is_certain or _is_unknown(fault)):
             yield f"its Pods are refused unless its operator mends this: {fault}"
+    for path, each in _objects_in(manifest):
+        for below, name in near_misses(each, _kept_of(qualified_kind(each), readers) or {}):
+            yield f"its field {dotted((*path, *below))} is not read, and may be a misspelling of {name}"
+
+
+def manifest_warnings(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
+    """Yield a warning for each unknown field of a job that was not refused."""
+    if qualified_kind(manifest) in readers and not is_built_in(manifest):
+        unknown = (fault.field for fault, _ in _faults(manifest, readers) if _is_unknown(fault))
+        yield from (f"{field} is an {_UNKNOWN}" for field in unknown)
 
 
 def pod_template_paths(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[FieldPath]:
@@ -118,10 +144,36 @@ def _faults(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[tuple[Fi
             yield from ((_below(path, fault), True) for fault in _built_in_faults(each))
             continue
         claimed = {str(name) for at, *_, name in values_in(each) if _CLAIM_NAME.search(at)}
+        for stray in stray_resources(each, _kept_of(kind, readers) or {}):
+            yield faults.forbidden(dotted((*path, *stray)), _UNKNOWN), True
+        reader = readers.get(kind)
+        is_of_set = reader is not None and reader.labelled_child == "StatefulSet"
         for template in _own_templates(each, readers, path):
-            for fault in _template_faults(template, claimed):
-                is_certain = template.is_of_job or not _is_left_open(fault)
-                yield _below(template.path, fault), is_certain or kind == POD.name
+            is_final = kind == POD.name or (template.is_of_job and reader is not None)
+            for fault in _template_faults(template, claimed, is_of_set=is_of_set):
+                is_certain = is_final or not _is_left_open(fault)
+                if _is_unknown(fault):
+                    is_certain = not (reader and reader.preserves_unknown_fields)
+                elif is_of_set and fault.field.endswith(".restartPolicy"):
+                    is_certain = True
+                yield _below(template.path, fault), is_certain
+
+
+def _kept_of(kind: str, readers: _Readers) -> Fields | None:
+    """Return the declared fields of a kind of job, or of a kind that a job takes its templates from."""
+    declared = (one for each in readers.values() for one in (each.declared, *each.named_kinds))
+    return next((each.kept for each in declared if each.name == kind), None)
+
+
+def _is_unknown(fault: FieldError) -> bool:
+    return str(fault).endswith(_UNKNOWN)
+
+
+def _is_misplaced(manifest: Mapping[str, Any], fault: FieldError) -> bool:
+    """Return whether an unknown field is `limits` or `requests`, contains them, or stands in their place."""
+    paths = (f"{path}." for path, *_ in values_in(manifest))
+    below = (path for path in paths if path.startswith((f"{fault.field}.", f"{fault.field}[")))
+    return _is_unknown(fault) and any(map(_ABOUT_RESOURCES.search, below))
 
 
 def _is_left_open(fault: FieldError) -> bool:
@@ -152,8 +204,8 @@ def _objects_below(
 def _own_templates(
     whole: Mapping[str, Any], readers: _Readers, path: FieldPath
 ) -> Iterator[_WrittenTemplate]:
-    if (kind := qualified_kind(whole)) in readers:
-        yield from _declared_templates(whole, readers[kind].declared.kept, path)
+    if (kept := _kept_of(kind := qualified_kind(whole), readers)) is not None:
+        yield from _declared_templates(whole, kept, path)
     elif kind == POD.name:
         yield _WrittenTemplate(path, {part: whole.get(part) for part in ("metadata", "spec")})
     else:
@@ -184,11 +236,10 @@ def _declared_templates(
             yield from _declared_templates(inner, kept.get(name, kept.get("*")), (*path, name), is_top=False)
 
 
-def _template_faults(template: _WrittenTemplate, claimed: Collection[str]) -> Faults:
+def _template_faults(template: _WrittenTemplate, claimed: Collection[str], *, is_of_set: bool) -> Faults:
     if not template.is_of_job:
-        return _read(
-            PodTemplateSpec, template.fields, lambda made: template_faults("", pod_of(made), claimed)
-        )
+        faults_in = replica_faults if is_of_set else template_faults
+        return _read(PodTemplateSpec, template.fields, lambda made: faults_in("", pod_of(made), claimed))
     return _read(batch.JobTemplateSpec, template.fields, lambda made: _replicated_job_faults(made, claimed))
 
 
@@ -215,14 +266,14 @@ def _built_in_faults(manifest: Mapping[str, Any]) -> Faults:
 
 
 def _read(struct: type[_S], value: Any, check: Callable[[_S], Faults]) -> Faults:
-    """Return the wrong types in `value`, else its unknown fields, else what `check` finds."""
+    """Return the wrong types in `value`, else its unknown fields and what `check` finds."""
     try:
         made = struct.read(value)
     except WrongTypes as wrong:
         return [_wrong_type(value, each) for each in wrong.faults]
     paths = (*unknown_fields(made), *unknown_in_opaque(made))
-    rule = "unknown field: check its spelling and its indentation"
-    return [faults.forbidden(path, rule) for path in sorted(paths) if not _NEWER.search(path)] or check(made)
+    unknown = [faults.forbidden(path, _UNKNOWN) for path in sorted(paths) if not _NEWER.search(path)]
+    return [*unknown, *check(made)]
 
 
 def _wrong_type(manifest: Any, fault: TypeFault) -> FieldError:

@@ -20,6 +20,7 @@ from ganger.domain.kube.kinds import KINDS, known_kind
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_with
+from ganger.domain.workloads.kubectl_apply import check_installed
 from ganger.domain.workloads.own_kinds import as_manifest, is_declaration
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any
@@ -104,6 +105,7 @@ class AskedChanges:
         outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with naming_the_place(self.apply):
+                check_installed(cluster.state, self.manifests, self.apply.skipped)
                 outcomes += apply_any(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
 
@@ -124,9 +126,8 @@ def read_applied(
     )
     kinds = set(map(qualified_kind, found[:]))
     used = (as_manifest(each) for each in declarations if each.job_kind.qualified in kinds)
-    return Manifests(
-        [*(Document(value=each, source="--kinds", index=1, line=1) for each in used), *found.documents]
-    )
+    first = (Document(value=each, source="--kinds", index=1, line=1) for each in used)
+    return Manifests([*first, *found.documents], found.skipped)
 
 
 def _is_cluster_wide(manifest: dict[str, Any]) -> bool:

@@ -88,7 +88,7 @@ class AppWrapperReader(GeneralReader):
         for kind in entry.fields.keys() & self._readers.keys():
             reader, job = self._readers[kind], entry.at(kind).fields
             facts = reader.facts(job)
-            unchecked = (*facts.unchecked, *unchecked_clauses(job))
+            unchecked = (*facts.unchecked, *unchecked_clauses(job), *facts.excess_minimum)
             if facts.suspended:
                 unchecked += (f"the job in its {place} is suspended",)
             if "scheduling" in Section(job).at("spec").fields:

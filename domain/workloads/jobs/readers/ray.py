@@ -8,7 +8,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, dotted, sections_of
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
@@ -22,12 +22,13 @@ from ganger.domain.workloads.jobs.reader import (
 )
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
 from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.kept.declaration import CONDITIONS, MOST_POD_SETS, ReadKind, Value, fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
 _ORIGIN: Final = "ray.io/originated-from-cr-name"
 _NODE_TYPE: Final = "ray.io/node-type"
+_ELASTIC: Final = "kueue.x-k8s.io/elastic-job"
 _CLUSTER_SPEC: Final = fields(
     "suspend enableInTreeAutoscaling",
     "managedBy",
@@ -137,6 +138,21 @@ def _least_pods(spec: Section) -> int:
     return 1 + sum(each.number("minReplicas", 0) * each.number("numOfHosts", 1) for each in groups)
 
 
+def _kueue_faults(manifest: Mapping[str, Any], *path: str) -> Iterator[FieldError]:
+    """Yield what Kueue refuses of the cluster at `path`. Source: Kueue 0.19, raycluster/common.go."""
+    spec, notes = Section(manifest).at(*path), Section(manifest).at("metadata", "annotations")
+    if (scaled := spec.if_true("enableInTreeAutoscaling")) and notes.fields.get(_ELASTIC) != "true":
+        rule = f'Kueue allows it only in an elastic job, which has the annotation {_ELASTIC}: "true"'
+        yield faults.invalid(dotted(scaled), True, rule)
+    if len(groups := spec.each("workerGroupSpecs")) >= MOST_POD_SETS:
+        rule = f"must have at most {MOST_POD_SETS - 1} groups in a queue of Kueue"
+        yield faults.invalid(dotted((*path, "workerGroupSpecs")), len(groups), rule)
+    for group in (each for each in groups if each.text("groupName") == "head"):
+        yield faults.invalid(
+            dotted((*group.path, "groupName")), "head", "Kueue reserves it for the head group"
+        )
+
+
 def _word(manifest: Mapping[str, Any]) -> OperatorStatus | None:
     """Of a RayJob. Source: KubeRay 1.7, rayjob_controller.go."""
     _, spec, status = sections_of(manifest)
@@ -189,6 +205,9 @@ class RayClusterReader(JobReader):
             enough_to_work=_least_pods(spec),
         )
 
+    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+        yield from _kueue_faults(manifest, "spec") if queue else ()
+
 
 class RayServiceReader(GeneralReader):
     """Until it has made a RayCluster, it wants the Pods of `rayClusterConfig`."""
@@ -219,6 +238,9 @@ class RayServiceReader(GeneralReader):
             unchecked=_unchecked(cluster),
             enough_to_work=_least_pods(cluster),
         )
+
+    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+        yield from _kueue_faults(manifest, "spec", "rayClusterConfig") if queue else ()
 
     def is_new(self, manifest: Mapping[str, Any]) -> bool:
         status = sections_of(manifest)[2]
@@ -284,7 +306,12 @@ class RayJobReader(JobReader):
     def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
         """Source: Kueue 0.19, rayjob_webhook.go."""
         spec = Section(manifest).at("spec")
-        if queue and spec.at("rayClusterSpec").fields and not spec.if_true("shutdownAfterJobFinishes"):
+        if not (queue and spec.at("rayClusterSpec").fields):
+            return
+        if spec.fields.get("clusterSelector"):
+            yield faults.forbidden("spec.clusterSelector", "Kueue does not allow it beside rayClusterSpec")
+        yield from _kueue_faults(manifest, "spec", "rayClusterSpec")
+        if not spec.if_true("shutdownAfterJobFinishes"):
             rule = "must be true in a queue of Kueue, since the RayCluster would keep its quota after the job"
             yield faults.invalid("spec.shutdownAfterJobFinishes", False, rule)
 

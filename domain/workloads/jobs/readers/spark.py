@@ -154,6 +154,7 @@ class SparkApplicationReader(JobReader):
     )
     controller = "spark-operator"
     name_label = _NAME_LABEL
+    preserves_unknown_fields = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
         """With dynamic allocation, Spark lets executors go down to their minimum.

@@ -39,7 +39,8 @@ _RUNTIME: Final = "runtime"
 
 _JOB_SET: Final = JobSetReader()
 _METADATA: Final = fields(annotations=fields("", " ".join(PLACEMENT)))
-_OF_STEPS: Final = fields(replicatedJobs=fields(template=fields(metadata=fields(labels=fields(_ANCESTOR)))))
+_LABELS: Final = fields(labels=fields(_ANCESTOR, "kueue.x-k8s.io/queue-name"))
+_OF_STEPS: Final = fields(replicatedJobs=fields(template=fields(metadata=_LABELS)))
 _PATCHED_JOBS: Final = fields(
     names="name", template=fields(metadata=_METADATA, spec=fields(template=Value.POD_PATCH))
 )
@@ -51,7 +52,9 @@ def _runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
     spec = fields(
         mlPolicy=fields("numNodes", mpi=fields("runLauncherAsNode"), torch={}, jax={}, xgboost={}),
         podGroupPolicy=fields(coscheduling={}),
-        template=fields(metadata=_METADATA, spec=merged_fields(_JOB_SET.declared.kept["spec"], _OF_STEPS)),
+        template=fields(
+            metadata={**_METADATA, **_LABELS}, spec=merged_fields(_JOB_SET.declared.kept["spec"], _OF_STEPS)
+        ),
     )
     of_job_set = (f".spec.template{path}" for path in UNCHECKED_PATHS)
     unchecked = ".spec.mlPolicy.flux", ".spec.podGroupPolicy.volcano", *of_job_set

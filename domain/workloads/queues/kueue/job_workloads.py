@@ -17,6 +17,7 @@ from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.kept.declaration import (
     MIN_PARALLELISM,
+    MOST_POD_SETS,
     SLICE_LAYERS,
     SLICE_TOPOLOGY,
     TOPOLOGY_ANNOTATIONS,
@@ -106,6 +107,8 @@ def _pod_sets(
     reading, roles = kueue_reading(state), _reserved_roles(top)
     if stored is None and not (roles and all(role.template for role in roles)):
         raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
+    if stored is None and len(roles) > MOST_POD_SETS:
+        raise ValueError(f"spec: it needs {len(roles)} PodSets, and a Workload has at most {MOST_POD_SETS}")
     before = {pods.name: pods for pods in stored.workload.pod_sets} if stored else {}
     sets = {pods.name: pods for pods in workload.pod_sets}
     for role in roles:
