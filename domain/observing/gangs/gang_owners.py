@@ -12,6 +12,7 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_objects import MOST_OWNERS
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preference_in
+from ganger.domain.workloads.jobs.manifests import sections_of
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, counts_of, pods_wanted
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
 from ganger.domain.workloads.jobs.summaries import ReadJob
@@ -278,12 +279,13 @@ def _not_admitted(workload: _Workload) -> int:
 
 
 def _with_progress(owner: Owner, job: ReadJob, metadata: KeptMetadata) -> Owner | None:
-    if job.facts is None:
-        return None
-    template, counts = job.facts.roles[0].template or {}, counts_of(job.manifest)
+    """A Job counts even if its containers cannot be read: its gang must start whole all the same."""
     try:
-        named = {**template["metadata"], "name": "", "namespace": metadata.namespace}
-        pod = read_as({"metadata": named, "spec": template["spec"]}, KeptPod)
+        spec, counts = sections_of(job.manifest)[1], counts_of(job.manifest)
+        template, is_suspended = spec.at("template"), spec.fields.get("suspend") is True
+        named = {**template.at("metadata").fields, "name": "", "namespace": metadata.namespace}
+        group = {"schedulingGroup": template.at("spec").fields.get("schedulingGroup")}
+        pod = read_as({"metadata": named, "spec": group}, KeptPod)
     except ValueError:
         return None
     own = pod.spec.scheduling_group
@@ -292,7 +294,7 @@ def _with_progress(owner: Owner, job: ReadJob, metadata: KeptMetadata) -> Owner 
         gang=f"{metadata.namespace}/{own.pod_group_name}" if own else next(foreign, None),
         created=metadata.creation_timestamp or "",
         ended=counts.ended,
-        parallelism=0 if counts.ended is not None or job.facts.suspended else counts.parallelism,
+        parallelism=0 if counts.ended is not None or is_suspended else counts.parallelism,
         completions=counts.completions,
         succeeded=counts.succeeded,
         failed_indexes=counts.failed_indexes,

@@ -1,4 +1,4 @@
-"""Requests to an API server, which change nothing: each is a GET or a dry run.
+"""Requests to an API server, which change nothing: each is a GET, a review or a dry run.
 
 An API server answers within 60 seconds, or closes the connection. When it has just started, it forbids for a
 moment what is allowed, and names no flow schema in the answer. When it has too much to do, it says when to
@@ -69,6 +69,7 @@ class _Sent(NamedTuple):
     method: str
     body: bytes
     media_type: str = _JSON
+    is_review: bool = False
 
 
 class _StatusBody(msgspec.Struct, frozen=True):
@@ -154,7 +155,7 @@ class ApiClient:
 
     def review(self, path: str, document: bytes, form: type[Body]) -> Body:
         """The answer to the POST of a review. Raises as `get`, but does not wait for a busy server."""
-        _, body = self._accepted(path, _NO_QUERY, _JSON, _Sent("POST", document), tries=1)
+        _, body = self._accepted(path, _NO_QUERY, _JSON, _Sent("POST", document, is_review=True), tries=1)
         return self.decoded(body, form, path)
 
     def server_time(self) -> int | None:
@@ -245,10 +246,10 @@ class ApiClient:
     ) -> tuple[BaseHTTPResponse, bytes]:
         """Send a request and read its answer. Raises IncompleteRead for half an answer, else as `get`.
 
-        All requests pass here, so no caller can leave out the `dryRun` of a request that is no GET.
+        All requests pass here, so no caller can leave out the `dryRun` of a request that could store.
         """
         method, document = ("GET", None) if sent is None else sent[:2]
-        query = query if sent is None else {**query, "dryRun": "All"}
+        query = query if sent is None or sent.is_review else {**query, "dryRun": "All"}
         target = path + (f"?{urlencode(query)}" if query else "")
         streams = silent_s is not None
         headers = [("Accept", accept), ("Accept-Encoding", "identity" if streams else "gzip")]

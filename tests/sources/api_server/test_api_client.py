@@ -128,13 +128,13 @@ def test_a_path_of_the_server_stands_before_all_others(server: ScriptedApiServer
         client.get(PODS)
 
 
-def test_every_request_that_is_no_get_is_a_dry_run(server: ScriptedApiServer) -> None:
+def test_every_request_that_could_store_is_a_dry_run(server: ScriptedApiServer) -> None:
     server.answer(PODS, made({}, "201 Created", Warning='299 - "a \\"b\\", c", 299 - "d"'))
     with _client(server.url) as client:
         assert client.dry_run("POST", PODS, {}, {"dryRun": ""}).warnings == ('a "b", c', "d")
         client.dry_run("PATCH", PODS, {}, {})
         client.review(PODS, b"{}", dict[str, Any])
-    assert [each.query for each in server.requests] == [{"dryRun": "All"}] * 3
+    assert [each.query for each in server.requests] == [{"dryRun": "All"}, {"dryRun": "All"}, {}]
 
 
 def test_a_redirect_cannot_turn_a_dry_run_into_a_write(server: ScriptedApiServer) -> None:
