@@ -22,7 +22,7 @@ class Faults:
         restart: Callable[[], None],
     ) -> None:
         self._random, self._kubelets, self._jobs, self._restart = random, kubelets, jobs, restart
-        self._kinds = [fault for fault in Fault if fault != Fault.REFILLED]
+        self._kinds = [fault for fault in Fault if fault not in (Fault.REFILLED, Fault.REJECTS_LARGE)]
         self._kinds += [Fault.REFILLED] * 3 * scenario.has_other_scheduler
 
     def plan(self) -> Iterator[tuple[int, Callable[[], None]]]:

@@ -1,7 +1,8 @@
 """The Job controller, and the programs in the Pods of its Jobs.
 
 A job makes progress while its minimum of Pods work, and keeps that progress when it is interrupted. Then all
-its Pods succeed, and the Job is deleted. Failed Pods are replaced after the backoff of Kubernetes 1.34.
+its Pods succeed, and the Job is deleted. Failed Pods are replaced after the backoff of Kubernetes 1.34
+(`pkg/controller/job/backoff_utils.go`). Only a Pod that succeeds would reset that backoff.
 """
 
 from dataclasses import dataclass, field
@@ -9,13 +10,13 @@ from dataclasses import dataclass, field
 from failing_cluster.kubelets import Kubelets
 from failing_cluster.objects import MINUTE, Objects, Pod
 from ganger.domain.kube.job_indexes import JOB_UID
-from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.wanted_pods import JOB_NAME
 from ganger.testing.manifests import pod
 
 _FIRST_BACKOFF = 10 * SECOND
-_LONGEST_BACKOFF = 6 * MINUTE
+_LONGEST_BACKOFF = 10 * MINUTE
 _INDEX = "batch.kubernetes.io/job-completion-index"
 
 
@@ -45,6 +46,7 @@ class Job:
     created_pods: int = 0
     failures: int = 0
     backoff_end: int = 0
+    is_suspended: bool = False
     runs_since: int | None = None
     short_since: int | None = None
 
@@ -66,6 +68,7 @@ class JobController:
         spec = {
             "parallelism": job.size,
             "completions": job.size,
+            "backoffLimit": 2**31 - 1,
             "completionMode": "Indexed",
             "podReplacementPolicy": "TerminatingOrFailed" if job.replaces_terminating else "Failed",
             "template": {"metadata": {"labels": template["metadata"]["labels"]}, "spec": template["spec"]},
@@ -79,6 +82,25 @@ class JobController:
         self._server.remove("Job", job.key)
         for each in self._objects.by_job().get(job.key, ()):
             self._server.delete_pod(each.key)
+
+    def suspend(self, job: Job) -> None:
+        """Suspend `job`. The controller deletes its Pods, and does not count them as failed."""
+        self._set_suspended(job, "True", "JobSuspended", "Job suspended")
+        job.pods.clear()
+        for each in self._objects.by_job().get(job.key, ()):
+            if each.is_active:
+                self._server.delete_pod(each.key)
+
+    def resume(self, job: Job) -> None:
+        self._set_suspended(job, "False", "JobResumed", "Job resumed")
+        self._server.edit("Job", job.key, "status", startTime=rfc3339(self._objects.now))
+
+    def _set_suspended(self, job: Job, status: str, reason: str, message: str) -> None:
+        job.is_suspended = status == "True"
+        condition = {"type": "Suspended", "status": status, "reason": reason, "message": message}
+        condition["lastTransitionTime"] = rfc3339(self._objects.now)
+        self._server.edit("Job", job.key, "spec", suspend=job.is_suspended)
+        self._server.edit("Job", job.key, "status", conditions=[condition])
 
     def working(self, job: Job) -> list[Pod]:
         return [each for each in self._objects.by_job().get(job.key, ()) if self._kubelets.works(each)]
@@ -97,7 +119,7 @@ class JobController:
     def times(self) -> list[int]:
         times = []
         for job in self.jobs.values():
-            if len(job.pods) < job.size:
+            if len(job.pods) < job.size and job.backoff_end > self._objects.now:
                 times.append(job.backoff_end)
             if job.runs_since is not None:
                 times.append(job.runs_since + job.work)
@@ -128,16 +150,26 @@ class JobController:
         if lost := [index for index, key in job.pods.items() if key not in counted]:
             job.failures += len(lost)
             backoff = min(_FIRST_BACKOFF << (job.failures - 1), _LONGEST_BACKOFF)
-            job.backoff_end = now + (backoff if job.backs_off else SECOND)
+            finished = max(self._finish_time(job.pods[index]) for index in lost)
+            job.backoff_end = finished + backoff if job.backs_off else now + SECOND
+            self._server.edit("Job", job.key, "status", failed=job.failures)
             for index in lost:
                 del job.pods[index]
-        if len(job.pods) < job.size and now >= job.backoff_end:
-            for index in range(job.size):
-                if index not in job.pods:
-                    self._create_pod(job, index)
+        if len(job.pods) < job.size and now >= job.backoff_end and not job.is_suspended:
+            # After a suspension, the Pods in `counted` can still be terminating.
+            for index in [each for each in range(job.size) if each not in job.pods][
+                : job.size - len(counted)
+            ]:
+                self._create_pod(job, index)
             # The garbage collector keeps only the newest failed Pods.
             for each in [each for each in pods if each.has_ended][: -job.size]:
                 self._server.remove("Pod", each.key)
+
+    def _finish_time(self, key: str) -> int:
+        """Return when a Pod has failed. A rejected Pod has run no container, so its creation counts."""
+        body = self._server.objects.get(("Pod", key))
+        is_rejected = body is not None and "reason" in body["status"]
+        return parse_rfc3339(body["metadata"]["creationTimestamp"]) if is_rejected else self._objects.now
 
     def _create_pod(self, job: Job, index: int) -> None:
         job.created_pods += 1

@@ -167,7 +167,12 @@ class UnreliableApiServer:
             pod["spec"]["nodeName"] = target
             pod["metadata"].setdefault("annotations", {}).update(binding["metadata"]["annotations"])
             self.bindings[pod["metadata"]["uid"]] += 1
-            self.put(with_conditions(pod, [{"type": "PodScheduled", "status": "True"}]))
+            since = rfc3339(self.clock.now())
+            self.put(
+                with_conditions(
+                    pod, [{"type": "PodScheduled", "status": "True", "lastTransitionTime": since}]
+                )
+            )
         return ServerAnswer(201, {"kind": "Status", "status": "Success"})
 
 
