@@ -160,7 +160,7 @@ def what_helps(state: State, entity: Entity, now: int) -> str:
 def _own_room(state: State, entity: Entity, now: int) -> str:
     from ganger.domain.scheduling.gpu.reservations import reservations
 
-    own = (each.nodes for each in reservations(state, now) if each.entity == entity.name)
+    own = (each.nodes for each in reservations(state, now) if each.entity == entity.name and each.shares)
     return next((f"; it has reserved {so_many(len(nodes), 'node')}" for nodes in own), "")
 
 

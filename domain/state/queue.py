@@ -128,6 +128,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
       Only set where ganger schedules a real cluster, or under the policy `gpu`.
     - `gpus`: the GPUs that its pending Pods request; 0 without the policy `gpu`, or with the order `oldest`.
+      It is -1 for a single Pod that goes first in its namespace, since it replaces a lost one.
     """
 
     name: str

@@ -82,7 +82,7 @@ def update_entity(state: State, pod: Pod, position: int, at: int) -> None:
     if pod.group is None:
         name = pod.subject
         if pod.key in state.pods and state.stage_of(pod) is PodStage.PENDING:
-            _update_pod_entity(state, name, pod, position, at)
+            update_pod_entity(state, name, pod, position, at)
         else:
             state.queue.drop(name)
     else:
@@ -90,7 +90,7 @@ def update_entity(state: State, pod: Pod, position: int, at: int) -> None:
         update_group_entity(state, name, waiting, position, at)
 
 
-def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int) -> None:
+def update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int) -> None:
     """Make or update the entity of `pod`, which is in no group."""
     entity = state.queue.entities.get(name)
     if entity is None or entity.uid != pod.uid:
@@ -99,7 +99,7 @@ def _update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int
     entity.arrival = pod.arrival
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
-    date_back(state, entity, None, pod)
+    date_back(state, entity, None, pod, at)
     state.queue.put(entity)
 
 
@@ -121,7 +121,7 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
     entity.arrival = oldest.arrival
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
-    date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
+    date_back(state, entity, root, state.pods[next(reversed(waiting.pending))], at)
     favours_short_gangs = bool(state.schedules) or state.queue.by_demand
     entity.is_short = favours_short_gangs and root is not None and state.is_short(root)
     # 3. Track since when its tree has had no root.

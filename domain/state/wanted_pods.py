@@ -20,6 +20,7 @@ class _Summary(msgspec.Struct, frozen=True, rename="camel"):
 
     wanted_pods: int | None = None
     name_label: str = ""
+    failed_pods: int = 0
 
 
 class _Job(msgspec.Struct, frozen=True):
@@ -62,6 +63,12 @@ def pods_wanted(objects: ReadObjects, controller: str | None) -> int | None:
     if of_kind is None:
         return None
     return _summary_in(of_kind[key].body).wanted_pods if key in of_kind else 0
+
+
+def failed_pods(objects: ReadObjects, job: str) -> int:
+    """How many failed Pods the status of the Job with this subject counts."""
+    found = objects.get("Job.batch", {}).get(job.partition("/")[2])
+    return 0 if found is None else _summary_in(found.body).failed_pods
 
 
 def still_wanted(

@@ -17,7 +17,7 @@ from ganger.domain.describing.avoided_nodes import avoided_nodes
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, next_timer, reservations
-from ganger.domain.state.gpu.refusals import job_of_entity
+from ganger.domain.state.gpu.jobs import job_of_entity
 from ganger.domain.state.queue import Entity, Queue
 from ganger.domain.state.state import State
 

@@ -341,7 +341,7 @@ class NewReservations:
         for each in found:
             name = each.entity, each.purpose
             self._since_us[name] = each.since_us
-            if name not in lasting and before.get(name) != each.since_us:
+            if each.shares and name not in lasting and before.get(name) != each.since_us:
                 what, note = _event_for(state, each)
                 yield from ((pod, what, note) for pod in _pods_of(state, each.entity))
 

@@ -92,6 +92,7 @@ def snapshot_records(state: State) -> dict[str, dict[str, Any]]:
         "entities": state.queue.entities,
         "vacancies": state.gpu.vacancies,
         "holds": state.gpu.holds,
+        "jobs": dict(sorted(state.gpu.jobs.items())),
         "turns": state.gpu.turns,
     }
 

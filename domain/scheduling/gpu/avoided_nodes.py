@@ -18,9 +18,9 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.contested_nodes import could_take
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.closures import closes_to
+from ganger.domain.state.gpu.jobs import job_of_entity
 from ganger.domain.state.gpu.part import Refusal
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.gpu.refusals import job_of_entity
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State

@@ -54,6 +54,7 @@ from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.demand_classes import DemandClass
+from ganger.domain.state.gpu.jobs import is_returning
 from ganger.domain.state.gpu.part import HeldNodes
 from ganger.domain.state.gpu.pauses import doubled
 from ganger.domain.state.objects import Pod
@@ -103,8 +104,9 @@ def logged_holds(state: State) -> Iterator[Reservation]:
 
 def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
     """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
+    returns = is_returning(state.gpu.jobs.get(entity.name), now)  # it never takes the hold of another gang
     is_ahead = turn_to_hold(state, entity) < turn_to_hold(state, state.queue.entities[hold.entity])
-    if is_ahead and (entity.is_short or may_hold(state, entity, now)):
+    if is_ahead and (entity.is_short or (may_hold(state, entity, now) and not returns)):
         return True  # the entity has only let the holder go first
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
     return may_backfill(state, pods, hold, now) or _serve_the_way(state, pods, hold)

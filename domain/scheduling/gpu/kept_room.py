@@ -5,6 +5,10 @@ another node is reserved. That reservation outlasts `holdForLostMember` while a 
 since the other members use their nodes in vain until then. No capacity is kept for Pods that their Job or
 service no longer wants (`wanted_pods`). A gang that has lost all its members keeps their capacity only if its
 job is known to replace them. A node that has refused the gang is kept, and another node beside it.
+
+For a gang that returns (`state/gpu/jobs`), `holdForLostMember` counts from the end of the backoff of its
+controller. After that, and after an eviction, it keeps its old nodes while its Pods wait, until its return
+ends. Then it keeps none that another gang holds.
 """
 
 from collections import Counter
@@ -23,7 +27,8 @@ from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
-from ganger.domain.state.gpu.part import namespace_of
+from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, record_of
+from ganger.domain.state.gpu.part import JobRecord, namespace_of
 from ganger.domain.state.gpu.services import replicas_of
 from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
@@ -40,6 +45,7 @@ class _Expecting(NamedTuple):
     vacancies: Sequence[Vacancy]
     root: Group | None = None
     successors: tuple[str, ...] = ()
+    record: JobRecord | None = None
 
 
 class _Plan(NamedTuple):
@@ -67,35 +73,62 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             taken = [share for each in plans if each.job.priority >= job.priority for share in each.shares]
             plan.shares.extend(_elsewhere(state, job, plan.elsewhere, taken, now))
         # 3. The reservation lasts from the first vacancy until the last vacancy expires.
-        if plan.shares:
+        if plan.shares or (plan.times and job.record is not None and job.subject in state.queue.entities):
             since, _, purpose = min(plan.times, key=lambda each: each[0])
             ends = [until for _, until, _ in plan.times if until is not None]
             until = max(ends) if len(ends) == len(plan.times) else None
             room = Reservation(job.subject, job.priority, purpose, tuple(plan.shares), since, until)
             pods = min(len(plan.times), sum(share.pods for share in plan.shares))
-            found.append(room._replace(successors=job.successors, expected_pods=pods))
+            replaced = _replaced_at(job) if until is not None and job.record and job.record.failures else None
+            found.append(room._replace(successors=job.successors, expected_pods=pods, replaced_us=replaced))
     return found
+
+
+def _replaced_at(job: _Expecting) -> int | None:
+    """When the controller of a returning gang replaces its Pods; None if the gang does not return."""
+    last, end = max(each.since_us or 0 for each in job.vacancies), end_of_return(job.record)
+    return None if job.record is None or end is None or end <= last else last + backoff_of(job.record)
 
 
 def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Plan:
     entity = state.queue.entities.get(job.subject)
-    waits = job.root is not None and entity is not None and entity.gate is None
+    has_pods = entity is not None and entity.gate is None
     closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
+    replaced, held = _replaced_at(job), _held_by_others(state, job)
+    last_chance = end_of_return(job.record) if has_pods and replaced is not None else None
     plan = _Plan(job, [], Counter(), [])
     for each in job.vacancies:
         assert each.since_us is not None
+        if each.is_preempted and replaced is None:
+            continue
         node = each.node or ""
         node_is_usable = node not in closed and _can_take(state, node, each)
-        expires = each.since_us + keep_us
         needs_another = not node_is_usable or node in refusing
-        until = None if waits and needs_another else expires
+        # Until `expires` the gang counts on a place. Afterwards it only keeps what is left of its own nodes.
+        expires = (each.since_us if replaced is None or each.node is None else replaced) + keep_us
+        kept_until = expires if each.node is None else max(expires, last_chance or 0)
+        until = None if has_pods and job.root is not None and needs_another else kept_until
         if until is None or now < until:
             plan.times.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
-            if node_is_usable and now < expires:
+            is_certain = now < expires and not each.is_preempted
+            if node_is_usable and (
+                is_certain or (now < kept_until and node not in held and node not in refusing)
+            ):
                 plan.shares.append(NodeReservation(node, each.shape, 1))
-            if needs_another:
+            if needs_another and (until is None or now < expires):
                 plan.elsewhere[each.shape] += 1
     return plan
+
+
+def _held_by_others(state: State, job: _Expecting) -> set[str]:
+    """The nodes that other gangs of at least its priority hold."""
+    holders = (state.queue.entities[name] for name in state.gpu.holds if name != job.subject)
+    return {
+        one.node
+        for each in holders
+        if each.priority >= job.priority
+        for one in state.gpu.holds[each.name].room
+    }
 
 
 def _refusing(state: State, job: _Expecting) -> list[str]:
@@ -130,7 +163,11 @@ def ends_of_kept_room(state: State, policy: GpuPolicy) -> Iterator[int]:
     """The times at which kept capacity can expire without an event."""
     if policy.hold_for_lost_member_us is not None:
         for job in _expecting(state):
-            yield from ((each.since_us or 0) + policy.hold_for_lost_member_us for each in job.vacancies)
+            begins = [each.since_us or 0 for each in job.vacancies]
+            if (replaced := _replaced_at(job)) is not None:
+                begins.append(replaced)
+                yield end_of_return(job.record) or 0
+            yield from (each + policy.hold_for_lost_member_us for each in begins)
 
 
 def _expecting(state: State) -> list[_Expecting]:
@@ -156,9 +193,7 @@ def _gangs(state: State) -> Iterator[_Expecting]:
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.gpu.vacancies.items():
         if lacks.expected:
-            by_name[name] = [
-                each for each in lacks.expected if each.since_us is not None and not each.is_preempted
-            ]
+            by_name[name] = [each for each in lacks.expected if each.since_us is not None]
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
             if pod.group is not None and pod.key not in state.gpu.setbacks.stuck:
@@ -172,13 +207,22 @@ def _gangs(state: State) -> Iterator[_Expecting]:
             continue
         vacancies, objects = by_name[name], state.read_objects
         bound = Counter(map(controller_of, () if root is None else _running(state, root)))
+        record = _record_of_gang(state, name)
+        if bound or record is None:  # then the capacity of a victim is only meant for its preemptor
+            vacancies = [each for each in vacancies if not each.is_preempted]
         if not bound:
             vacancies = [each for each in vacancies if each.node and will_replace(objects, each)]
         elif all(pods_wanted(objects, controller) == 0 for controller in bound):
             continue
         if wanted := still_wanted(objects, vacancies, bound, if_unknown=True):
             priority = max(each.priority for each in wanted) if root is None else root.priority
-            yield _Expecting(name, priority, wanted, root if bound else None)
+            yield _Expecting(name, priority, wanted, root if bound else None, record=record)
+
+
+def _record_of_gang(state: State, name: str) -> JobRecord | None:
+    """None also if its pending Pods are those of a rollout."""
+    entity = state.queue.entities.get(name)
+    return state.gpu.jobs.get(name) if entity is None else record_of(state, next(state.pending_of(entity)))
 
 
 def _running(state: State, root: Group) -> list[Pod]:
@@ -198,7 +242,8 @@ def _elsewhere(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
     leave_out_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
-    leave_out(usage, _refusing(state, job))
+    held = _held_by_others(state, job) if job.root is None and job.record is not None else set()
+    leave_out(usage, (*_refusing(state, job), *(node for node in sorted(held) if node in state.nodes)))
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []
     for shape, count in wanted.items():

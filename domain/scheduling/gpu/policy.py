@@ -29,6 +29,7 @@ from ganger.domain.scheduling.policy import (
     Units,
     VictimChoice,
 )
+from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
@@ -84,7 +85,7 @@ class GpuRules(Policy):
 
     def preferences(self, entity: Entity) -> Sequence[Policy]:
         state, setbacks = self.state, self.state.gpu.setbacks
-        if not (setbacks.refusals or setbacks.preemptions or entity.name in state.gpu.vacancies):
+        if not (setbacks.refusals or preemption_pause(state, entity) or entity.name in state.gpu.vacancies):
             return ()
         last = tried_last(state, entity)
         avoided = [last[best:] for best in range(len(last))]

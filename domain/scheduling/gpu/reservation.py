@@ -43,6 +43,8 @@ class Reservation(NamedTuple):
     successors: tuple[str, ...] = ()
     expected_pods: int = 0
     """For how many Pods capacity is kept. A Pod can have two shares: on its node, and on a spare node."""
+    replaced_us: int | None = None
+    """When the backoff of the Job controller ends, while the capacity is kept for Pods that it will make."""
 
     @property
     def entities(self) -> tuple[str, ...]:

@@ -12,11 +12,12 @@ from msgspec.structs import replace
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu import closures, pauses, refusals, stuck
+from ganger.domain.state.gpu import closures, jobs, pauses, refusals, stuck
 from ganger.domain.state.gpu.part import HeldNodes, Setbacks
 from ganger.domain.state.gpu.vacancies import KEY_OF_POD, note_all_vacancies, reduce_noting_vacancies
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import LastOutcome
+from ganger.domain.state.requeueing import update_pod_entity
 from ganger.domain.state.state import State
 
 
@@ -46,6 +47,12 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     """Call `reduce` for `payload`, and record what the event means to the policy."""
     part = state.gpu
     setbacks = part.setbacks
+    key = (
+        getattr(payload, KEY_OF_POD[type(payload)])
+        if state.read_objects and type(payload) in KEY_OF_POD
+        else None
+    )
+    before = None if key is None else jobs.before_event(state, key, payload)
     follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
     if follows_pods and type(payload) in KEY_OF_POD:
         _reduce_for_pod(reduce, state, payload, position, at)
@@ -53,6 +60,12 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
         _reduce_for_node(reduce, state, payload, position, at)
     else:
         reduce_noting_vacancies(reduce, state, payload, position, at)
+    if key is not None:
+        jobs.after_event(state, key, before, payload, at)
+    elif part.jobs and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
+        jobs.owner_changed(state, payload)
+    if part.ahead:
+        _reorder_returning_pods(state, key if before is None else None, position, at)
     if part.holds:
         _drop_ended_holds(state, payload, at)
     if setbacks.stuck:
@@ -65,6 +78,17 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
         if isinstance(payload, ev.PodBound):  # or BindingCompleted
             pauses.pod_bound(state, state.pods[payload.pod])
         pauses.drop_ended_pauses(state)
+
+
+def _reorder_returning_pods(state: State, added: str | None, position: int, at: int) -> None:
+    """Move the `added` Pod ahead if it returns, and those back whose hour is over. They keep their wait."""
+    ahead, entities = state.gpu.ahead, state.queue.entities
+    ended = sorted(name for name, end in ahead.items() if end <= at or name not in entities)
+    for name in ended:
+        del ahead[name]
+    for name in (*ended, *({f"Pod/{added}"} & ahead.keys())):
+        if name in entities:
+            update_pod_entity(state, name, state.pods[entities[name].key], position, at)
 
 
 def _reduce_for_pod(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
@@ -114,6 +138,7 @@ def begin_anew(state: State, at: int) -> None:
             part.count(pod.node, pod, 1, state.gpus_of)
     if part.policy is None:
         part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
+        part.jobs, part.ahead = {}, {}
     note_all_vacancies(state, at)
 
 

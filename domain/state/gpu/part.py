@@ -78,6 +78,10 @@ class GpuPart:
         self.turns: dict[str, int] = {}
         """By namespace: when its last holder got its nodes."""
         self.setbacks = Setbacks()
+        self.jobs: dict[str, JobRecord] = {}
+        """By the subject of a job (`jobs.job_of`)."""
+        self.ahead: dict[str, int] = {}
+        """By subject, the single Pods that replace lost ones, each with the end of its job's return."""
         self.vacancies: dict[str, Vacancies] = {}
         """What gangs lack, by the subject of their root."""
         self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
@@ -185,13 +189,33 @@ class Pause(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The controller of a single Pod. Its other Pods share the pause."""
 
 
+class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """A job that has started. `owner` replaces its Pods. `revision` is that of the template of a service."""
+
+    owner: str
+    revision: str = ""
+    waited_us: int = 0
+    """How long it had waited when it last started."""
+    lost_us: int | None = None
+    """When it lost its first Pod since its last proper run."""
+    lacking: int = 0
+    """How many Pods it has lost since it last started; of single Pods, how many are not replaced yet."""
+    failures: int = 0
+    """How many Pods have failed since one has succeeded, which gives the Job controller's backoff."""
+    is_released: bool = False
+    unpaid: Pause | None = None
+    """Its evictions and pauses, while it has nodes but has had no proper run."""
+    pause: Pause | None = None
+    """The same once it has lost these nodes again."""
+
+
 class Setbacks(msgspec.Struct, array_like=True):
     """The values in the fields are frozen."""
 
     stuck: dict[str, int] = {}
     """Since when each stuck Pod has been stuck, by its key."""
     refusals: dict[str, tuple[Refusal, ...]] = {}
-    """By the subject of a job (`refusals.job_of`), the oldest first."""
+    """By the subject of a job (`jobs.job_of`), the oldest first."""
     device_errors: dict[str, DeviceErrors] = {}
     """By node."""
     preemptions: dict[str, Pause] = {}

@@ -1,9 +1,10 @@
-"""Paused preemptions and holds. A decision begins a pause, and the entity remembers it until it starts."""
+"""Paused preemptions and holds. A decision begins a pause. When the entity starts, its job remembers it."""
 
 from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
+from ganger.domain.state.gpu.jobs import job_of_entity
 from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -20,6 +21,8 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
     """The record of the evictions for `entity`, with the longest pause among the single Pods of its job."""
     preemptions = state.gpu.setbacks.preemptions
     own = preemptions.get(entity.name)
+    if own is None and state.gpu.jobs and (record := state.gpu.jobs.get(job_of_entity(state, entity))):
+        own = record.pause  # its earlier Pods had evicted, and lost their nodes before a proper run
     if not preemptions or (job := _controller(state, entity)) is None:
         return own
     of_job = (each for each in preemptions.values() if each.job == job)
@@ -46,11 +49,15 @@ def paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
     before = preemption_pause(state, entity) or Pause()
     times, job = before.times + (pause.until > before.until_us), _controller(state, entity)
     setbacks.preemptions[entity.name] = Pause(times, pause.until, refilled=before.refilled, job=job)
+    if (record := state.gpu.jobs.get(name := job_of_entity(state, entity))) and record.pause:
+        state.gpu.jobs[name] = replace(record, pause=setbacks.preemptions[entity.name])
 
 
 def count_victim(state: State, evicted: ev.PodEvicted) -> None:
     preemptions = state.gpu.setbacks.preemptions
-    before = preemptions.get(evicted.preemptor, Pause())
+    entity = state.queue.entities.get(evicted.preemptor)
+    record = None if entity is None else state.gpu.jobs.get(job_of_entity(state, entity))
+    before = preemptions.get(evicted.preemptor) or replace((record and record.pause) or Pause(), victims=())
     preemptions[evicted.preemptor] = replace(before, victims=(*before.victims, evicted.pod))
 
 

@@ -11,11 +11,11 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import was_refused, write_failed_binding
 from ganger.domain.state.gpu import closures
+from ganger.domain.state.gpu.jobs import job_of, job_of_entity
 from ganger.domain.state.gpu.part import LONGEST_BACKOFF_US, Refusal, namespace_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of
 
 _NODES_AT_FAULT: Final = 3
 _FIRST_SKIP_OF_BINDING_US: Final = 2 * SECOND
@@ -23,15 +23,6 @@ _FIRST_SKIP_OF_KUBELET_US: Final = 60 * SECOND
 """A rejection by the kubelet costs more than a refused binding: it fails the Pod."""
 _REMEMBERED_US: Final = 3600 * SECOND
 """For a job without Pods. Its controller waits up to 10 minutes before it replaces them."""
-
-
-def job_of(state: State, pod: Pod) -> str:
-    """The subject that `pod` shares with its replacements: its gang, else its controller, else its own."""
-    return (pod.group is None and controller_of(pod)) or state.entity_name(pod)
-
-
-def job_of_entity(state: State, entity: Entity) -> str:
-    return job_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
 
 
 def denied_nodes(refusals: Iterable[Refusal]) -> set[str]:

@@ -5,7 +5,7 @@ A vacancy is a member that a gang expects: the successor of a lost Pod, or a fol
 A Pod that is gone leaves no trace in a State. But two rules need to know of it: one keeps capacity for its
 successor, and the other releases a gang that stays below its minimum. So the reducer compares each member
 before and after an event, and records the difference here. A gang that lacks nothing has no entry. A gang
-that has lost all its members keeps its entry for `holdForLostMember`, even without its group.
+that has lost all its members keeps its entry while it returns (`jobs`), even without its group.
 """
 
 from collections import Counter
@@ -18,6 +18,7 @@ from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
+from ganger.domain.state.gpu.jobs import backoff_of, end_of_return
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, owner_of, will_replace
@@ -275,7 +276,7 @@ def _store_vacancies(
         return
     found = before if found is None else found
     if root is None or not state.has_bound(root):
-        found = Vacancies(tuple(each for each in found.expected if _is_awaited(state, each, at)))
+        found = Vacancies(tuple(each for each in found.expected if _is_awaited(state, name, each, at)))
     elif is_certain:
         more = dict(found.succeeded)
         if state.gpu.setbacks.stuck:
@@ -287,12 +288,16 @@ def _store_vacancies(
         state.gpu.vacancies[name] = found
 
 
-def _is_awaited(state: State, lost: Vacancy, at: int) -> bool:
-    """Whether a gang without Pods on nodes remembers `lost`."""
-    keep_us = state.policy and state.policy.hold_for_lost_member_us
-    if not keep_us or lost.node is None or lost.is_preempted or not will_replace(state.read_objects, lost):
+def _is_awaited(state: State, name: str, lost: Vacancy, at: int) -> bool:
+    """Whether the gang `name`, which has no Pods on nodes, remembers `lost`."""
+    keep_us, record = state.policy and state.policy.hold_for_lost_member_us, state.gpu.jobs.get(name)
+    if not keep_us or lost.node is None or not will_replace(state.read_objects, lost):
         return False
-    return lost.pod in state.gpu.terminating if lost.since_us is None else at < lost.since_us + keep_us
+    if lost.since_us is None:
+        return lost.pod in state.gpu.terminating
+    if record is not None and (end := end_of_return(record)) is not None and lost.since_us < end:
+        return at < end + backoff_of(record) + keep_us
+    return not lost.is_preempted and at < lost.since_us + keep_us
 
 
 def stuck_members(state: State) -> Counter[str]:

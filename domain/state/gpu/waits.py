@@ -3,13 +3,14 @@
 The queue begins a wait when the log first shows that an entity can be tried. The cluster may know an earlier
 beginning: the log may be new, or Kueue may have evicted the job and made its Pods again. So each pending Pod
 has a `Wait` from the observer, which can move the beginning back, never forward. Pods without a `Wait`, as
-in simulated clusters and older logs, move nothing.
+in simulated clusters and older logs, move nothing. The Pods of a returning job also keep its wait (`jobs`).
 
 The rules of the policy read the results alone: `Entity.timestamp` and `Entity.admitted_us`.
 """
 
 from ganger.domain.kube.policy import OLDEST
 from ganger.domain.kube.times import EARLIEST, LATEST
+from ganger.domain.state.gpu.jobs import goes_first_in_namespace, kept_wait
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity, QueueGate
@@ -23,13 +24,19 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
         entity.timestamp = at  # its wait counts from the removal of its last gate
     entity.gate = gate
     entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
+    if goes_first_in_namespace(state, entity):
+        entity.gpus = -1
 
 
-def date_back(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:
+def date_back(state: State, entity: Entity, root: Group | None, newest: Pod, at: int) -> None:
     """Set the times of `entity`. Of its pending Pods, `newest` came into the log last."""
     wait = newest.wait
     entity.admitted_us = None
-    if wait is None or state.policy is None or entity.gate is not None:
+    if state.policy is None or entity.gate is not None:
+        return
+    if state.gpu.jobs and not (wait and wait.admitted) and (waited := kept_wait(state, entity, newest, at)):
+        entity.timestamp = min(entity.timestamp, _since(newest) - waited)
+    if wait is None:
         return
     entity.admitted_us = wait.admitted
     # Only a Pod that is older than the wait can move it. So a gang is not searched for each of its Pods.

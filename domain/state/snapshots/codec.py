@@ -8,7 +8,7 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.gpu.part import HeldNodes, Setbacks
+from ganger.domain.state.gpu.part import HeldNodes, JobRecord, Setbacks
 from ganger.domain.state.objects import (
     Absence,
     NodeRecord,
@@ -31,8 +31,8 @@ LAYOUT_DIGEST = "441542f5106dc908"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
-"""The versions in which a window of a log may begin. Version 17 names the owner of a vacancy without its
-kind. Version 16 also has no setbacks and no turns.
+"""The versions in which a window of a log may begin. Version 17 has no records of jobs, and names the
+owner of a vacancy without its kind. Version 16 also has no setbacks and no turns.
 Version 15 also knows no services of Pods.
 It also has no waits by the cluster's times.
 It also has no holds, and no deadlines of Pods.
@@ -73,6 +73,8 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     holds: dict[str, HeldNodes] = {}
     turns: dict[str, int] = {}
     setbacks: Setbacks = msgspec.field(default_factory=Setbacks)
+    jobs: dict[str, JobRecord] = {}
+    ahead: dict[str, int] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -144,6 +146,8 @@ def _image_of(state: State) -> _EncodedState:
         holds=dict(sorted(state.gpu.holds.items())),
         turns=dict(sorted(state.gpu.turns.items())),
         setbacks=state.gpu.setbacks.sorted(),
+        jobs=dict(sorted(state.gpu.jobs.items())),
+        ahead=dict(sorted(state.gpu.ahead.items())),
         lost_replicas=dict(sorted(state.gpu.lost_replicas.items())),
     )
 
@@ -183,6 +187,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     state.absent, state.gpu.vacancies = image.absent, image.vacancies
     state.gpu.lost_replicas = image.lost_replicas
     state.gpu.holds, state.gpu.turns, state.gpu.setbacks = image.holds, image.turns, image.setbacks
+    state.gpu.jobs, state.gpu.ahead = image.jobs, image.ahead
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }

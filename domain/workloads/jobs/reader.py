@@ -133,6 +133,7 @@ class JobFacts(NamedTuple):
     - `revision`: the label controller-revision-hash that each new Pod gets; empty if that is not known.
     - `absent`: an object without which it gets no Pods, and which is known not to exist.
     - `unchecked`: a clause for each part of the job that will make Pods, and that `roles` lack.
+    - `failed_pods`: how many failed Pods its status counts, if its controller backs off for them.
     - `assumed`: a sentence for each value that the job lacks, and that ganger has guessed.
     """
 
@@ -157,6 +158,7 @@ class JobFacts(NamedTuple):
     blocked: Quoted | None = None
     enough_to_work: int | None = None
     revision: str = ""
+    failed_pods: int = 0
     assumed: tuple[str, ...] = ()
     absent: Ref | None = None
 

@@ -47,4 +47,6 @@ def with_summary(reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts
     summary: dict[str, Any] = {"wantedPods": 0 if is_stopped else sum(role.number for role in facts.roles)}
     if label := reader.name_label or (ANY_LABEL if isinstance(reader, DeclaredReader) else ""):
         summary["nameLabel"] = label
+    if facts.failed_pods:
+        summary["failedPods"] = facts.failed_pods
     return {**plain, SUMMARY: summary}

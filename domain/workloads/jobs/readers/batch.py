@@ -137,6 +137,7 @@ class BatchJobReader(JobReader):
             manager=manager,
             operator_status=runs if manager and 0 < number <= ready else None,
             blocked=status.condition(self.controller, "SchedulingBlocked"),
+            failed_pods=status.number("failed", 0),
             enough_to_work=1 if is_sweep else None,
         )
 

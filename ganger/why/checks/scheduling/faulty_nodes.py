@@ -14,8 +14,9 @@ from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_refused
 from ganger.domain.state.gpu.closures import DEVICE_ERROR
+from ganger.domain.state.gpu.jobs import job_of
 from ganger.domain.state.gpu.part import DeviceErrors, Refusal
-from ganger.domain.state.gpu.refusals import denied_nodes, job_of, may_be_denied_anywhere
+from ganger.domain.state.gpu.refusals import denied_nodes, may_be_denied_anywhere
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case

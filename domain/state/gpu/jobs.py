@@ -1,0 +1,178 @@
+"""The record of each job that has started, which outlives its Pods: its wait, its losses, and its pause.
+
+A job is a gang, or else the Job or the service of single Pods. It has a record only while the log shows an
+owner that wants Pods. So each run of a CronJob is a new job, and a suspension ends the record.
+
+A job that loses a Pod *returns* for an hour: its new Pods keep its wait and its place. Only a proper run
+earns another hour, or pays for an eviction. So a job that always crashes gets one hour, and its pauses grow.
+"""
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from ganger.domain.kube.job_indexes import JOB_NAME
+from ganger.domain.kube.policy import FAIR
+from ganger.domain.kube.times import SECOND
+from ganger.domain.log import events as ev
+from ganger.domain.state.gpu.part import JobRecord
+from ganger.domain.state.gpu.stuck import is_told_to_stop
+from ganger.domain.state.objects import Pod
+from ganger.domain.state.queue import Entity
+from ganger.domain.state.state import State
+from ganger.domain.state.wanted_pods import controller_of, failed_pods, owner_of, pods_wanted
+
+RETURN_US: Final = 3600 * SECOND
+PROPER_RUN_US: Final = 600 * SECOND
+"""As long as the longest backoff: so a job uses its nodes at least as long as they are kept for it."""
+
+# Source: Kubernetes 1.34, DefaultJobPodFailureBackOff and MaxJobPodFailureBackOff of the Job controller.
+_FIRST_BACKOFF_US: Final = 10 * SECOND
+_LONGEST_BACKOFF_US: Final = 600 * SECOND
+
+_REVISIONS: Final = ("controller-revision-hash", "pod-template-hash")
+
+
+def job_of(state: State, pod: Pod) -> str:
+    """The subject that `pod` shares with its replacements: its gang, else its controller, else its own."""
+    return (pod.group is None and controller_of(pod)) or state.entity_name(pod)
+
+
+def job_of_entity(state: State, entity: Entity) -> str:
+    return job_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
+
+
+def record_of(state: State, pod: Pod) -> JobRecord | None:
+    """Return the record of the job of `pod`. A rollout is a new job, so its Pods have none at first."""
+    record = state.gpu.jobs.get(job_of(state, pod)) if state.gpu.jobs else None
+    return record if record is not None and record.revision == _revision_of(pod) else None
+
+
+def end_of_return(record: JobRecord | None) -> int | None:
+    return None if record is None or record.lost_us is None else record.lost_us + RETURN_US
+
+
+def is_returning(record: JobRecord | None, now: int) -> bool:
+    return (end := end_of_return(record)) is not None and now < end
+
+
+def backoff_of(record: JobRecord) -> int:
+    """Return how long the Job controller waits after the last failure; 0 for Pods of another controller."""
+    return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), _LONGEST_BACKOFF_US)
+
+
+class PodBefore(NamedTuple):
+    """A Pod before an event. `waiting_since` is the begin of its job's wait, if that has not started."""
+
+    pod: Pod
+    job: str
+    node: str | None
+    is_active: bool
+    waiting_since: int | None
+
+
+def before_event(state: State, key: str, payload: ev.Payload) -> PodBefore | None:
+    if (pod := state.pods.get(key)) is None:
+        return None
+    entity = state.entity_of(pod) if isinstance(payload, ev.PodAssumed | ev.PodBound) else None
+    root = None if entity is None or entity.is_pod else state.group_of(entity.name)
+    since = None if entity is None or (root is not None and state.has_minimum(root)) else entity.timestamp
+    return PodBefore(pod, job_of(state, pod), pod.node, _is_active(state, pod), since)
+
+
+def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Payload, at: int) -> None:
+    """Update the record of the job of the Pod `key`, to which `payload` has just been applied."""
+    pod = state.pods.get(key)
+    if before is None:
+        if pod is not None and pod.group is None and pod.node is None:
+            _single_pod_added(state, pod, at)
+    elif before.waiting_since is not None:
+        _started(state, before, at - before.waiting_since)
+    elif isinstance(payload, ev.PodEvicted) and payload.released and before.job in state.gpu.jobs:
+        state.gpu.jobs[before.job] = replace(state.gpu.jobs[before.job], lost_us=None, is_released=True)
+    if before is not None and before.is_active and not (pod is not None and _is_active(state, pod)):
+        _pod_ended(state, before, pod or before.pod, at)
+
+
+def _is_active(state: State, pod: Pod) -> bool:
+    return not (pod.terminal or is_told_to_stop(state, pod))
+
+
+def _revision_of(pod: Pod) -> str:
+    return next((value for label, value in pod.labels if label in _REVISIONS), "") if pod.service else ""
+
+
+def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
+    """Return None if no owner is known that wants Pods. A job can have started before the log began."""
+    record, revision = state.gpu.jobs.get(before.job), _revision_of(before.pod)
+    if record is not None and (record.revision == revision or before.waiting_since is None):
+        return record if record.revision == revision else None  # an old Pod of a rollout is no loss
+    objects, pod = state.read_objects, before.pod
+    owner = (pod.group and owner_of(objects, pod)) or controller_of(pod)
+    return JobRecord(owner, revision) if owner and pods_wanted(objects, owner) else None
+
+
+def _started(state: State, before: PodBefore, waited_us: int) -> None:
+    if (record := _record_or_new(state, before)) is None:
+        return
+    pause = state.gpu.setbacks.preemptions.get(state.entity_name(before.pod))
+    unpaid = pause or record.pause or record.unpaid
+    lacking = record.lacking if before.pod.group is None else 0
+    state.gpu.jobs[before.job] = replace(
+        record, waited_us=max(waited_us, 0), lacking=lacking, pause=None, unpaid=unpaid, is_released=False
+    )
+
+
+def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
+    jobs = state.gpu.jobs
+    if pod.phase == "Succeeded":
+        if before.job in jobs:
+            jobs[before.job] = replace(jobs[before.job], lost_us=None, failures=0, pause=None, unpaid=None)
+        return
+    is_ours = pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
+    if not is_ours or (before.node is None and before.job not in jobs):
+        return
+    if (record := _record_or_new(state, before)) is None:
+        return
+    if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # it counts a deleted Pod as failed, too
+        counted = failed_pods(state.read_objects, f"Job/{pod.namespace}/{name}") if not record.failures else 0
+        record = replace(record, failures=max(record.failures, counted) + 1)
+    if before.node is not None and not record.is_released:
+        if pod.started_us is not None and at - pod.started_us >= PROPER_RUN_US:
+            record = replace(record, lost_us=at, pause=None, unpaid=None)
+        lost_us = at if record.lost_us is None else record.lost_us
+        pause = record.unpaid or record.pause
+        record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
+    jobs[before.job] = record
+
+
+def _single_pod_added(state: State, pod: Pod, at: int) -> None:
+    """Let `pod` take the place of a lost one, if its job lacks one. `waits` then reads `GpuPart.ahead`."""
+    record, part = record_of(state, pod), state.gpu
+    if record is not None and record.lacking:
+        end = end_of_return(record)
+        if end is not None and at < end:
+            part.ahead[pod.subject] = end
+        part.jobs[job_of(state, pod)] = replace(record, lacking=record.lacking - 1 if end and at < end else 0)
+
+
+def kept_wait(state: State, entity: Entity, newest: Pod, at: int) -> int:
+    """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
+    if (record := record_of(state, newest)) is None:
+        return 0
+    returns = entity.name in state.gpu.ahead if entity.is_pod else record.lacking and is_returning(record, at)
+    return record.waited_us if returns else 0
+
+
+def goes_first_in_namespace(state: State, entity: Entity) -> bool:
+    """Another order than `fair` has no namespaces, so a returning Pod would pass other teams there."""
+    return entity.name in state.gpu.ahead and state.policy is not None and state.policy.order == FAIR
+
+
+def owner_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> None:
+    """Drop the records of the jobs whose owner has ended, is suspended, or is gone."""
+    names = f"{changed.kind}/{changed.key}", f"{changed.kind.partition('.')[0]}/{changed.key}"
+    if pods_wanted(state.read_objects, names[0]) == 0:
+        for job in [job for job, record in state.gpu.jobs.items() if record.owner in names]:
+            if not pods_wanted(state.read_objects, state.gpu.jobs[job].owner):
+                del state.gpu.jobs[job]
