@@ -22,6 +22,7 @@ RULES = 5
    and affinity among members is a topology. Namespaces take turns at holding single places.
    A resource is a GPU by the words in its name, and the partitions of AMD are GPUs.
 5: under the policy `gpu`, the declaration of its kind says whether a job will replace its Pods.
+   A job that loses Pods keeps its room, its wait and the pause of its preemption.
 """
 
 SCHEDULER = f"ganger {VERSION}, rules {RULES}"

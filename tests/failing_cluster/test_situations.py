@@ -152,17 +152,6 @@ def test_the_capacity_of_a_failed_gang_is_free_when_its_job_is_deleted(cluster_o
     assert (cluster.nodes_of(small), cluster.world.state.gpu.vacancies) == (["n0"], {})
 
 
-def test_the_capacity_of_a_failed_gang_is_free_after_hold_for_lost_member(cluster_of):
-    cluster = cluster_of(2)
-    train, small = cluster.submit("red/train", 2), cluster.submit("blue/small", gpus=1)
-    train.failures = 10  # so the Job controller waits for 6 minutes
-    cluster.jobs.fail(cluster.jobs.working(train))
-    cluster.run(119 * SECOND)
-    assert cluster.nodes_of(small) == []
-    cluster.run(SECOND)
-    assert cluster.nodes_of(small) == ["n0"]
-
-
 # A node that refuses Pods is avoided.
 
 

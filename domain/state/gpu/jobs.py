@@ -7,6 +7,7 @@ A job that loses a Pod *returns* for an hour: its new Pods keep its wait and its
 earns another hour, or pays for an eviction. So a job that always crashes gets one hour, and its pauses grow.
 """
 
+from collections import Counter
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -24,7 +25,7 @@ from ganger.domain.state.wanted_pods import controller_of, failed_pods, owner_of
 
 RETURN_US: Final = 3600 * SECOND
 PROPER_RUN_US: Final = 600 * SECOND
-"""As long as the longest backoff: so a job uses its nodes at least as long as they are kept for it."""
+"""How long a job runs with its minimum in a proper run: as long as its nodes are kept in a backoff."""
 
 # Source: Kubernetes 1.34, DefaultJobPodFailureBackOff and MaxJobPodFailureBackOff of the Job controller.
 _FIRST_BACKOFF_US: Final = 10 * SECOND
@@ -87,9 +88,18 @@ def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Pa
         if pod is not None and pod.group is None and pod.node is None:
             _single_pod_added(state, pod, at)
     elif before.waiting_since is not None:
-        _started(state, before, at - before.waiting_since)
-    elif isinstance(payload, ev.PodEvicted) and payload.released and before.job in state.gpu.jobs:
-        state.gpu.jobs[before.job] = replace(state.gpu.jobs[before.job], lost_us=None, is_released=True)
+        _started(state, before, at - before.waiting_since, at)
+    elif (record := state.gpu.jobs.get(before.job)) is not None:
+        if isinstance(payload, ev.PodEvicted) and payload.released:
+            state.gpu.jobs[before.job] = replace(record, lost_us=None, is_released=True)
+        elif isinstance(payload, ev.BindingFailed) and not _keeps_minimum(state, before.job):
+            state.gpu.jobs[before.job] = replace(record, whole_us=None)
+        elif isinstance(payload, ev.PodUpdated) and payload.spared:
+            lacking, failures = max(record.lacking - 1, 0), max(record.failures - 1, 0)
+            whole_us = before.pod.started_us if _keeps_minimum(state, before.job) else None
+            state.gpu.jobs[before.job] = replace(
+                record, lacking=lacking, failures=failures, whole_us=whole_us
+            )
     if before is not None and before.is_active and not (pod is not None and _is_active(state, pod)):
         _pod_ended(state, before, pod or before.pod, at)
 
@@ -109,17 +119,25 @@ def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
         return record if record.revision == revision else None  # an old Pod of a rollout is no loss
     objects, pod = state.read_objects, before.pod
     owner = (pod.group and owner_of(objects, pod)) or controller_of(pod)
-    return JobRecord(owner, revision) if owner and pods_wanted(objects, owner) else None
+    return (
+        JobRecord(owner, revision, whole_us=pod.started_us) if owner and pods_wanted(objects, owner) else None
+    )
 
 
-def _started(state: State, before: PodBefore, waited_us: int) -> None:
+def _started(state: State, before: PodBefore, waited_us: int, at: int) -> None:
     if (record := _record_or_new(state, before)) is None:
         return
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(before.pod))
     unpaid = pause or record.pause or record.unpaid
     lacking = record.lacking if before.pod.group is None else 0
     state.gpu.jobs[before.job] = replace(
-        record, waited_us=max(waited_us, 0), lacking=lacking, pause=None, unpaid=unpaid, is_released=False
+        record,
+        waited_us=max(waited_us, 0),
+        whole_us=at,
+        lacking=lacking,
+        pause=None,
+        unpaid=unpaid,
+        is_released=False,
     )
 
 
@@ -138,12 +156,22 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         counted = failed_pods(state.read_objects, f"Job/{pod.namespace}/{name}") if not record.failures else 0
         record = replace(record, failures=max(record.failures, counted) + 1)
     if before.node is not None and not record.is_released:
-        if pod.started_us is not None and at - pod.started_us >= PROPER_RUN_US:
+        begins = pod.started_us, pod.started_us if pod.group is None else record.whole_us
+        if all(each is not None and at - each >= PROPER_RUN_US for each in begins):
             record = replace(record, lost_us=at, pause=None, unpaid=None)
+        if record.whole_us is not None and not _keeps_minimum(state, before.job):
+            record = replace(record, whole_us=None)
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
     jobs[before.job] = record
+
+
+def _keeps_minimum(state: State, gang: str) -> bool:
+    if (root := state.group_of(gang)) is None:
+        return False
+    leaving = Counter(str(pod.group) for pod in state.bound_below(root.kind, root.key) if pod.deletion)
+    return state.has_minimum(root, {group: -count for group, count in leaving.items()})
 
 
 def _single_pod_added(state: State, pod: Pod, at: int) -> None:

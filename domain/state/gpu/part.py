@@ -196,6 +196,8 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     revision: str = ""
     waited_us: int = 0
     """How long it had waited when it last started."""
+    whole_us: int | None = None
+    """Since when a gang has had its minimum; None while it lacks it."""
     lost_us: int | None = None
     """When it lost its first Pod since its last proper run."""
     lacking: int = 0

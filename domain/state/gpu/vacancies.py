@@ -203,17 +203,27 @@ def _after_leaving(
     state: State, found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
 ) -> Vacancies:
     """`found` after `pod` has ended, is gone or is stuck."""
-    if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
-        expected = (
+    if any(each.pod == pod.key and each.since_us is None for each in found.expected):
+        expected = (  # its vacancy was recorded when its deletion began, and gets its time now
             replace(each, since_us=at, is_preempted=_is_victim(pod))
             if each.pod == pod.key and each.since_us is None
             else each
             for each in found.expected
         )
         return replace(found, expected=tuple(expected))
+    if was.is_leaving and not (_is_victim(pod) and _is_evicted_entirely(state, group, pod)):
+        return found
     if pod.phase == "Succeeded":
         return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) + Counter([group])))
     return replace(found, expected=(*found.expected, vacancy_of(state, pod, was.shape, was.node, at)))
+
+
+def _is_evicted_entirely(state: State, group: str, victim: Pod) -> bool:
+    """Whether the gang of `victim` returns to its nodes: no member runs on, and it has not been released."""
+    root, record = state.group_of(name := state.forest.entity_name(group)), state.gpu.jobs.get(name)
+    bound = () if root is None else state.bound_below(root.kind, root.key)
+    is_returning = record is not None and not record.is_released
+    return is_returning and victim.key not in state.gpu.setbacks.stuck and all(pod.deletion for pod in bound)
 
 
 def _after_joining(state: State, found: Vacancies, group: str, member: _BoundMember, at: int) -> Vacancies:

@@ -1,7 +1,7 @@
 """Under the policy `gpu`: the room that is held or kept for the job itself, or why it holds none."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
@@ -16,8 +16,10 @@ from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, why_no_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.deadlines import latest_end
-from ganger.domain.state.objects import Pod
+from ganger.domain.state.gpu.jobs import PROPER_RUN_US, RETURN_US, end_of_return
+from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
+from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import first_equal
 from ganger.why.checks.check import Check
@@ -33,28 +35,39 @@ from ganger.why.checks.scheduling.kept_off import (
     waiting_job,
 )
 
+_LOST: Final = "it has lost Pods, and other gangs hold its old nodes, or these no longer take its Pods"
+
 
 class OwnRoom(Check):
-    codes = ("scheduling.holdsNodes", Code.SCHEDULING_ROOM_KEPT, "scheduling.holdsLater")
+    codes = (
+        "scheduling.holdsNodes",
+        Code.SCHEDULING_ROOM_KEPT,
+        "scheduling.holdsLater",
+        "scheduling.placeLost",
+    )
     tells_equal_jobs_apart = True
     only_waits = True
 
     def run(self, case: Case) -> Iterator[Finding]:
         state = case.state
-        if state.policy is None or (record := case.record) is None:
+        if state.policy is None or (name := _entity_or_gang(case)) is None:
             return
-        if isinstance(record, Pod) and record.node is not None and case.ref.kind == "Pod":
-            return
-        name = (
-            state.entity_name(record)
-            if isinstance(record, Pod)
-            else state.forest.entity_name(record.key, record.kind)
-        )
         own = next((each for each in reservations(state, case.now) if name in each.entities), None)
         if own is None:
+            yield from _without_return(case, name)
             yield from _holds_later(case)
         elif own.purpose is Purpose.LONG_WAIT:
             yield _holds(case, own)
+        elif not own.shares:
+            yield _finding(
+                Code.SCHEDULING_ROOM_KEPT, f"it goes first within its priority {until(own)}", (_LOST,)
+            )
+        elif own.replaced_us is not None and case.now < own.replaced_us and case.job.missing:
+            end = rfc3339(own.replaced_us)
+            kept = f"its nodes are kept until {end}, when the Job controller replaces its Pods"
+            yield _finding(
+                Code.SCHEDULING_ROOM_KEPT, kept, (f"{named(compressed(own.nodes))}, at most {until(own)}",)
+            )
         else:
             where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
@@ -66,6 +79,32 @@ class OwnRoom(Check):
                 *why,
                 *_left(case, _in_the_way(case, own)),
             )
+
+
+def _entity_or_gang(case: Case) -> str | None:
+    """Return what the policy calls the job. A gang that has lost all its Pods may have only a record."""
+    state, record = case.state, case.record
+    if isinstance(record, Group):
+        return state.forest.entity_name(record.key, record.kind)
+    if record is not None and not record.terminal:
+        return None if record.node is not None and case.ref.kind == "Pod" else state.entity_name(record)
+    owners = {name for part in case.job.parts for name in _names_of(part)}
+    return min((name for name, job in state.gpu.jobs.items() if job.owner in owners), default=None)
+
+
+def _names_of(part: JobPart) -> tuple[str, ...]:
+    return part.ref.subject, f"{part.declared and part.declared.name}/{part.ref.key}"
+
+
+def _without_return(case: Case, name: str) -> Iterator[Finding]:
+    """Say so if a gang has used up the hour for which it keeps its place."""
+    record = case.state.gpu.jobs.get(name)
+    if record is None or record.owner == name or not record.lacking or record.whole_us is not None:
+        return
+    if (end := end_of_return(record)) is not None and end <= case.now:
+        run = f"it has not run for {duration(PROPER_RUN_US)} since it lost Pods at {rfc3339(end - RETURN_US)}"
+        rule = f"without such a run, a gang keeps its nodes and its wait for {duration(RETURN_US)}"
+        yield _finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
 
 
 def _in_the_way(case: Case, own: Reservation) -> dict[str, list[Pod]]:

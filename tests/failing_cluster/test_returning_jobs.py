@@ -1,0 +1,150 @@
+"""A job that crashes, is drained or is evicted keeps its place for a limited time. The judges watch too."""
+
+import pytest
+
+from failing_cluster.kubelets import Fault
+from failing_cluster.objects import DAY, HOUR, MINUTE
+from failing_cluster.test_situations import cluster_of  # noqa: F401
+from ganger.domain.findings.phrase import Ref
+from ganger.domain.kube.times import SECOND, rfc3339
+from ganger.domain.log import events as ev
+from ganger.domain.state.snapshots.codec import decode_state, encode_state
+from ganger.why.case.case import Case
+from ganger.why.checks.runner import findings_of
+
+
+@pytest.fixture
+def cluster(cluster_of):  # noqa: F811
+    """Five nodes, on which `train` has run for a day, while `small` waits."""
+    cluster = cluster_of(5)
+    cluster.train = cluster.submit("red/train", 5, work=100 * DAY)
+    cluster.run(DAY)
+    cluster.small = cluster.submit("blue/small", gpus=1, work=12 * HOUR)
+    return cluster
+
+
+def runs(cluster, job):
+    return len(cluster.nodes_of(job)) == job.size
+
+
+def crash(cluster, job):
+    cluster.jobs.fail(cluster.jobs.working(job))
+    cluster.run(0)
+
+
+def said(cluster, job):
+    case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.of(f"Job/{job.key}"))
+    return [each.summary[0] for each in findings_of(case)]
+
+
+def test_five_ranks_crash_together_and_run_again_after_their_backoff(cluster):
+    crash(cluster, cluster.train)
+    end = rfc3339(cluster.objects.now + 160 * SECOND)
+    assert f"its nodes are kept until {end}, when the Job controller replaces its Pods" in said(
+        cluster, cluster.train
+    )
+    assert decode_state(encode_state(cluster.world.state)).gpu.jobs == cluster.world.state.gpu.jobs
+    cluster.run(160 * SECOND)
+    assert (runs(cluster, cluster.train), runs(cluster, cluster.small)) == (True, False)
+
+
+def test_room_is_free_two_minutes_after_a_backoff_that_brings_no_pods(cluster):
+    cluster.train.failures = 10  # so the Job controller waits for longer than its Pods and its status tell
+    cluster.jobs.fail(cluster.jobs.working(cluster.train))
+    cluster.train.is_suspended = True  # and then it is down
+    cluster.run((160 + 119) * SECOND)
+    assert not runs(cluster, cluster.small)
+    cluster.run(SECOND)
+    assert runs(cluster, cluster.small)
+
+
+def test_a_suspension_frees_the_room_and_ends_the_record(cluster):
+    crash(cluster, cluster.train)
+    cluster.jobs.suspend(cluster.train)
+    cluster.run(0)
+    assert runs(cluster, cluster.small)
+    assert list(cluster.world.state.gpu.jobs) == ["Job/blue/small"]
+
+
+@pytest.mark.parametrize("is_replaced", [False, True], ids=["a drained node", "a spot node"])
+def test_a_gang_keeps_its_other_nodes_while_one_is_away(cluster, is_replaced):
+    (cluster.kubelets.delete_node if is_replaced else cluster.kubelets.drain)("n0")
+    cluster.run(2 * MINUTE)
+    crash(cluster, cluster.train)
+    cluster.run(20 * MINUTE)
+    cluster.kubelets.add_node() if is_replaced else cluster.kubelets.uncordon("n0")
+    cluster.run(0)
+    assert (runs(cluster, cluster.train), runs(cluster, cluster.small)) == (True, False)
+
+
+def test_an_evicted_gang_returns_when_its_preemptor_has_ended(cluster):
+    cluster.submit("green/urgent", priority=100, work=10 * MINUTE)
+    cluster.run(11 * MINUTE)
+    assert (cluster.jobs.completed, runs(cluster, cluster.train)) == (1, True)
+
+
+def test_an_endless_preemptor_idles_the_other_nodes_for_an_hour_at_most(cluster):
+    cluster.submit("green/endless", gpus=1, priority=100, work=100 * DAY)
+    cluster.run(59 * MINUTE)
+    assert cluster.jobs.working(cluster.small) == []
+    cluster.run(MINUTE)
+    assert runs(cluster, cluster.small)
+    assert "its nodes are no longer kept" in said(cluster, cluster.train)
+
+
+def test_a_gang_that_always_crashes_loses_its_place_after_an_hour(cluster):
+    began = cluster.objects.now
+    while not runs(cluster, cluster.small):
+        crash(cluster, cluster.train)
+        cluster.run(MINUTE)
+        assert cluster.objects.now - began <= HOUR + 13 * MINUTE
+    assert cluster.objects.now - began > HOUR
+
+
+def test_an_evicted_gang_keeps_its_wait_but_not_the_time_that_it_ran(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    cluster.submit("blue/first", 2, work=3 * HOUR)
+    cluster.submit("red/train", 2, work=100 * DAY)
+    cluster.run(DAY)
+    cluster.submit("green/urgent", priority=100)
+    cluster.run(20 * SECOND)
+    waited = cluster.objects.now - cluster.world.state.queue.entities["PodGroup/red/train"].timestamp
+    assert waited == 3 * HOUR
+
+
+def test_an_evicted_pod_goes_first_in_its_namespace_but_passes_no_other_team(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    cluster.submit("red/steady", work=100 * DAY)
+    cluster.submit("red/ending", work=3 * HOUR)
+    cluster.run(HOUR)
+    victim = cluster.submit("red/victim")
+    peer, other = cluster.submit("red/peer", gpus=4), cluster.submit("blue/other", work=10 * MINUTE)
+    cluster.run(HOUR + 50 * MINUTE)
+    cluster.submit("green/urgent", priority=100)
+    cluster.run(11 * MINUTE)
+    assert [runs(cluster, each) for each in (other, victim, peer)] == [True, False, False]
+    cluster.run(10 * MINUTE)
+    assert [runs(cluster, each) for each in (victim, peer)] == [True, False]
+
+
+def test_an_evicted_gang_does_not_take_the_nodes_that_another_gang_holds(cluster_of):  # noqa: F811
+    cluster = cluster_of(2, hold_after_us=HOUR, hold_factor_millionths=0)
+    train = cluster.submit("red/train", 2)
+    holder = cluster.submit("blue/holder", 2)
+    cluster.run(2 * HOUR)
+    cluster.submit("green/urgent", priority=100, work=10 * MINUTE)
+    cluster.run(11 * MINUTE)
+    assert (runs(cluster, holder), runs(cluster, train)) == (True, False)
+
+
+@pytest.mark.parametrize("size", [1, 2], ids=["a Pod", "a gang"])
+def test_a_rejected_preemptor_evicts_ever_more_seldom(cluster_of, size):  # noqa: F811
+    cluster = cluster_of(size)
+    cluster.kubelets.break_node("n0", Fault.REJECTS_LARGE)
+    for number in range(2 * size):
+        cluster.submit(f"red/low-{number}", gpus=4, work=100 * DAY, backs_off=False, grace_s=5)
+    cluster.submit("green/urgent", size, priority=100, backs_off=False, patience=MINUTE)
+    cluster.run(5 * MINUTE)
+    assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 3
+    cluster.run(DAY)
+    assert len(set(cluster.times_of(ev.PodEvicted))) <= 12
