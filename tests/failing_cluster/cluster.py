@@ -4,11 +4,15 @@ import heapq
 from collections.abc import Callable
 from itertools import count
 
+from failing_cluster.choices import ChoiceJudge
+from failing_cluster.job_records import JobRecords
 from failing_cluster.jobs import JobController
 from failing_cluster.kubelets import Kubelets
 from failing_cluster.objects import DAY, Objects
 from failing_cluster.other_scheduler import OtherScheduler
 from failing_cluster.progress import ProgressJudge
+from failing_cluster.refusals import Refusals
+from failing_cluster.reservations import Reservations
 from failing_cluster.safety import SafetyJudge, Violation
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
@@ -25,7 +29,13 @@ class FailingCluster:
         self.kubelets = Kubelets(objects, nodes)
         self.jobs = JobController(objects, self.kubelets)
         self.safety = SafetyJudge(objects)
-        self.progress = ProgressJudge(objects, self.kubelets, self.safety, policy)
+        self.records = records = JobRecords(objects, policy)
+        self.refusals = refusals = Refusals(objects, self.kubelets)
+        self.reservations = reservations = Reservations(objects, records, refusals, policy)
+        self._choices = ChoiceJudge(objects, records, refusals, reservations, policy)
+        self.progress = ProgressJudge(
+            objects, self.kubelets, records, refusals, reservations, self.safety, policy
+        )
         self._other_scheduler = OtherScheduler(objects, self.kubelets)
         self._agenda: list[tuple[int, int, Callable[[], None]]] = []
         self._numbers = count()
@@ -46,24 +56,44 @@ class FailingCluster:
     def _step(self) -> None:
         """Everything that happens at this time. The scheduler and the cluster answer each other at once."""
         server = self.world.server
+        self.safety.forget_evictions()
         while self._agenda and self._agenda[0][0] <= self.objects.now:
             heapq.heappop(self._agenda)[2]()
         self._let_the_cluster_act()
         while True:
-            self.world.settle()
-            self.safety.judge()
+            self._let_the_scheduler_act()
             self._let_the_cluster_act()
             if not server.watch:
                 break
         self.progress.judge()
+
+    def _let_the_scheduler_act(self) -> None:
+        self._choices.begin_turn()
+        self.world.settle()
+        turn = self.safety.judge()
+        self.reservations.read(self.world.committed)
+        self._choices.judge(turn)
+        for request in turn.refused:
+            if pod := self.objects.pod(request.pod):
+                self.refusals.note(pod, request.node)
+                if not request.is_dry:
+                    self.records.note_refused_binding(pod, request.node)
+        self._update_records()
+
+    def _update_records(self) -> None:
+        self.records.update()
+        self.refusals.update()
+        self.reservations.update()
 
     def _let_the_cluster_act(self) -> None:
         version = None
         while version != self.world.server.version:
             version = self.world.server.version
             self.kubelets.act()
+            self.refusals.update()  # before the garbage collector deletes a rejected Pod
             self.jobs.act()
             self._other_scheduler.act()
+        self._update_records()
 
     def _next_time(self) -> int:
         now = self.objects.now

@@ -1,53 +1,94 @@
-"""What goes wrong, and when. After FAULTS_END, no node breaks and no node is repaired."""
+"""What goes wrong, and what the operators and owners do, from the start of a run until its end."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from functools import partial
 from random import Random
 
-from failing_cluster.jobs import JobController
-from failing_cluster.kubelets import Fault, Kubelets
-from failing_cluster.load import FAULTS_END, Scenario, whole_seconds
-from failing_cluster.objects import HOUR
+from failing_cluster.cluster import FailingCluster
+from failing_cluster.jobs import Job
+from failing_cluster.kubelets import Fault
+from failing_cluster.load import Scenario, moments, whole_seconds
+from failing_cluster.objects import HOUR, MINUTE
 
 
 class Faults:
-    """`restart` replaces the scheduler's process."""
+    def __init__(self, scenario: Scenario, random: Random, cluster: FailingCluster) -> None:
+        self._random, self._cluster, self._nodes = random, cluster, scenario.nodes
+        self._kubelets, self._jobs = cluster.kubelets, cluster.jobs
+        self._kinds = [fault for fault in Fault if fault != Fault.REFILLED]
+        self._kinds += (
+            [Fault.REJECTS_LARGE] * 4
+            + [Fault.HANGS] * 3
+            + [Fault.REFILLED] * 2 * scenario.has_other_scheduler
+        )
 
-    def __init__(
-        self,
-        scenario: Scenario,
-        random: Random,
-        kubelets: Kubelets,
-        jobs: JobController,
-        restart: Callable[[], None],
-    ) -> None:
-        self._random, self._kubelets, self._jobs, self._restart = random, kubelets, jobs, restart
-        self._kinds = [fault for fault in Fault if fault not in (Fault.REFILLED, Fault.REJECTS_LARGE)]
-        self._kinds += [Fault.REFILLED] * 3 * scenario.has_other_scheduler
-
-    def plan(self) -> Iterator[tuple[int, Callable[[], None]]]:
-        """The faults, each with its time from the start of the run."""
+    def plan(self) -> None:
         for action, mean_gap in (
-            (self._break_or_repair_a_node, 16 * HOUR),
-            (partial(self._fail_members, together=True), 10 * HOUR),
-            (partial(self._fail_members, together=False), 20 * HOUR),
-            (self._restart, 100 * HOUR),
+            (self._break_a_node, 4 * HOUR),
+            (self._drain_a_node, 10 * HOUR),
+            (self._replace_a_node, 16 * HOUR),
+            (self._lend_a_node, 30 * HOUR),
+            (partial(self._fail_members, together=True), 3 * HOUR),
+            (partial(self._fail_members, together=False), 6 * HOUR),
+            (self._suspend_a_job, 8 * HOUR),
+            (self._cluster.world.restart, 30 * HOUR),
         ):
-            at = 0
-            while (at := at + whole_seconds(self._random.expovariate(1 / mean_gap))) < FAULTS_END:
-                yield at, action
+            for at in moments(self._random, mean_gap):
+                self._cluster.plan(self._cluster.objects.now + at, action)
 
-    def _break_or_repair_a_node(self) -> None:
-        kubelets, random = self._kubelets, self._random
-        if len(kubelets.faults) >= len(kubelets.names) // 2 or (kubelets.faults and random.random() < 0.25):
-            kubelets.repair(random.choice(list(kubelets.faults)))
-        else:
-            intact = [name for name in kubelets.names if name not in kubelets.faults]
-            kubelets.break_node(random.choice(intact), random.choice(self._kinds))
+    def _later(self, shortest: int, longest: int, action: Callable[..., object], *arguments: object) -> None:
+        delay = whole_seconds(self._random.uniform(shortest, longest))
+        self._cluster.plan(self._cluster.objects.now + delay, partial(action, *arguments))
+
+    def _intact_node(self) -> str | None:
+        """Return a node that is neither broken nor cordoned; None if too few such nodes would be left."""
+        kubelets = self._kubelets
+        intact = [name for name in kubelets.names if name not in kubelets.faults.keys() | kubelets.cordoned]
+        return self._random.choice(intact) if len(intact) > self._nodes - 2 else None
+
+    def _break_a_node(self) -> None:
+        if name := self._intact_node():
+            self._kubelets.break_node(name, self._random.choice(self._kinds))
+            self._later(HOUR, 12 * HOUR, self._repair, name)
+
+    def _repair(self, name: str) -> None:
+        self._kubelets.repair(name)
+        if self._random.random() < 0.7:
+            self._drain(name)
+
+    def _drain_a_node(self) -> None:
+        if name := self._intact_node():
+            self._drain(name)
+
+    def _drain(self, name: str) -> None:
+        self._kubelets.drain(name)
+        self._later(MINUTE, self._random.choice([5, 90]) * MINUTE, self._kubelets.uncordon, name)
+
+    def _replace_a_node(self) -> None:
+        if name := self._intact_node():
+            self._kubelets.delete_node(name)
+            self._later(MINUTE, 20 * MINUTE, self._kubelets.add_node)
+
+    def _lend_a_node(self) -> None:
+        self._kubelets.add_node()
+        self._later(HOUR, 6 * HOUR, self._remove_a_node)
+
+    def _remove_a_node(self) -> None:
+        if name := self._intact_node():
+            self._kubelets.delete_node(name)
 
     def _fail_members(self, *, together: bool) -> None:
         running = [job for job in self._jobs.jobs.values() if job.runs_since is not None]
         if running:
-            (job,) = self._random.choices(running, [job.size**2 for job in running])
+            (job,) = self._random.choices(running, [job.size for job in running])
             if members := self._jobs.working(job):
                 self._jobs.fail(members if together else [self._random.choice(members)])
+
+    def _suspend_a_job(self) -> None:
+        if jobs := [job for job in self._jobs.jobs.values() if not (job.is_service or job.is_suspended)]:
+            self._jobs.suspend(job := self._random.choice(jobs))
+            self._later(MINUTE, 2 * HOUR, self._resume, job)
+
+    def _resume(self, job: Job) -> None:
+        if job.key in self._jobs.jobs:
+            self._jobs.resume(job)

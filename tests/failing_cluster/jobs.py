@@ -1,4 +1,4 @@
-"""The Job controller, and the programs in the Pods of its Jobs.
+"""The controllers of Jobs, Deployments and disruption budgets, and the programs in the Pods.
 
 A job makes progress while its minimum of Pods work, and keeps that progress when it is interrupted. Then all
 its Pods succeed, and the Job is deleted. Failed Pods are replaced after the backoff of Kubernetes 1.34
@@ -8,16 +8,21 @@ its Pods succeed, and the Job is deleted. Failed Pods are replaced after the bac
 from dataclasses import dataclass, field
 
 from failing_cluster.kubelets import Kubelets
-from failing_cluster.objects import MINUTE, Objects, Pod
+from failing_cluster.objects import MINUTE, SERVICE_NAME, Objects, Pod
 from ganger.domain.kube.job_indexes import JOB_UID
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.wanted_pods import JOB_NAME
-from ganger.testing.manifests import pod
+from ganger.testing.manifests import budget, pod
 
 _FIRST_BACKOFF = 10 * SECOND
 _LONGEST_BACKOFF = 10 * MINUTE
 _INDEX = "batch.kubernetes.io/job-completion-index"
+_TEMPLATE_HASH = "5d8f7c9b64"
+
+
+def backoff_after(failures: int) -> int:
+    return failures and min(_FIRST_BACKOFF << (failures - 1), _LONGEST_BACKOFF)
 
 
 @dataclass
@@ -40,6 +45,12 @@ class Job:
     patience: int = 30 * MINUTE
     backs_off: bool = True
     """False stands for a controller that replaces a failed Pod in a second, as that of a ReplicaSet does."""
+    is_service: bool = False
+    """True makes it a Deployment, which is deleted when its `work` is done."""
+    has_budget: bool = False
+    """Whether a PodDisruptionBudget lets only one Pod be unavailable."""
+    crashes_after: int | None = None
+    """After so long, each run fails, and loses its progress."""
 
     pods: dict[int, str] = field(default_factory=dict)
     """By index: the key of the Pod that has not failed."""
@@ -49,10 +60,15 @@ class Job:
     is_suspended: bool = False
     runs_since: int | None = None
     short_since: int | None = None
+    crashes_at: int | None = None
 
     @property
     def key(self) -> str:
         return f"{self.namespace}/{self.name}"
+
+    @property
+    def kind(self) -> str:
+        return "Deployment" if self.is_service else "Job"
 
 
 class JobController:
@@ -75,11 +91,21 @@ class JobController:
         }
         metadata = {"name": job.name, "namespace": job.namespace, "uid": job.name, "creationTimestamp": now}
         made = {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
-        self._server.put(made | {"status": {"startTime": now}})
+        made["status"] = {"startTime": now}
+        selector = {"matchLabels": template["metadata"]["labels"]}
+        if job.is_service:
+            spec = {"replicas": job.size, "selector": selector, "template": spec["template"]}
+            made |= {"apiVersion": "apps/v1", "kind": job.kind, "spec": spec, "status": {}}
+        self._server.put(made)
+        if job.has_budget:
+            made = budget(job.name, namespace=job.namespace, labels=selector["matchLabels"], maxUnavailable=1)
+            self._server.put(made | {"metadata": metadata, "status": {"disruptionsAllowed": 0}})
 
     def delete(self, job: Job) -> None:
         del self.jobs[job.key]
-        self._server.remove("Job", job.key)
+        self._server.remove(job.kind, job.key)
+        if job.has_budget:
+            self._server.remove("PodDisruptionBudget", job.key)
         for each in self._objects.by_job().get(job.key, ()):
             self._server.delete_pod(each.key)
 
@@ -114,7 +140,11 @@ class JobController:
         for job in list(self.jobs.values()):
             pods = by_job.get(job.key, [])
             self._replace_pods(job, pods)
-            self._run(job, [each for each in pods if self._kubelets.works(each)])
+            working = [each for each in pods if self._kubelets.works(each)]
+            if job.has_budget:
+                allowed = int(len(working) >= job.size)
+                self._server.edit("PodDisruptionBudget", job.key, "status", disruptionsAllowed=allowed)
+            self._run(job, working)
 
     def times(self) -> list[int]:
         times = []
@@ -122,24 +152,26 @@ class JobController:
             if len(job.pods) < job.size and job.backoff_end > self._objects.now:
                 times.append(job.backoff_end)
             if job.runs_since is not None:
-                times.append(job.runs_since + job.work)
+                times.append(job.crashes_at or job.runs_since + job.work)
             if job.short_since is not None:
                 times.append(job.short_since + job.patience)
         return times
 
     def _run(self, job: Job, working: list[Pod]) -> None:
         now = self._objects.now
-        if job.runs_since is not None:
+        if job.runs_since is not None and job.crashes_after is None:
             job.work -= now - job.runs_since
         runs = len(working) >= (job.minimum or 1)
         job.runs_since = now if runs else None
         job.short_since = None if runs or not working else job.short_since or now
+        if job.crashes_after is not None:
+            job.crashes_at = (job.crashes_at or now + job.crashes_after) if runs else None
         if job.work <= 0:
-            for each in working:
+            for each in () if job.is_service else working:
                 self._server.edit("Pod", each.key, "status", phase="Succeeded")
             self.delete(job)
             self.completed += 1
-        elif job.short_since is not None and now >= job.short_since + job.patience:
+        elif now == job.crashes_at or (job.short_since is not None and now >= job.short_since + job.patience):
             self.fail(working)
 
     def _replace_pods(self, job: Job, pods: list[Pod]) -> None:
@@ -149,10 +181,12 @@ class JobController:
         }
         if lost := [index for index, key in job.pods.items() if key not in counted]:
             job.failures += len(lost)
-            backoff = min(_FIRST_BACKOFF << (job.failures - 1), _LONGEST_BACKOFF)
             finished = max(self._finish_time(job.pods[index]) for index in lost)
-            job.backoff_end = finished + backoff if job.backs_off else now + SECOND
-            self._server.edit("Job", job.key, "status", failed=job.failures)
+            job.backoff_end = finished + backoff_after(job.failures)
+            if job.is_service or not job.backs_off:
+                job.backoff_end = now + SECOND
+            if not job.is_service:
+                self._server.edit("Job", job.key, "status", failed=job.failures)
             for index in lost:
                 del job.pods[index]
         if len(job.pods) < job.size and now >= job.backoff_end and not job.is_suspended:
@@ -181,13 +215,17 @@ class JobController:
             "uid": job.name,
             "controller": True,
         }
-        made["metadata"]["labels"][_INDEX] = str(index)
+        if job.is_service:
+            owner |= {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": f"{job.name}-{_TEMPLATE_HASH}"}
+            made["metadata"]["labels"]["pod-template-hash"] = _TEMPLATE_HASH
+        else:
+            made["metadata"]["labels"][_INDEX] = str(index)
+            made["metadata"]["annotations"] = {_INDEX: str(index)}
         made["metadata"] |= {
             "name": name,
             "uid": name,
             "creationTimestamp": rfc3339(self._objects.now),
             "generation": 1,
-            "annotations": {_INDEX: str(index)},
             "ownerReferences": [owner],
         }
         self._server.put(made | {"status": {"phase": "Pending"}})
@@ -195,7 +233,7 @@ class JobController:
 
 
 def _template(job: Job) -> dict:
-    labels = {JOB_NAME: job.name, JOB_UID: job.name}
+    labels = {SERVICE_NAME: job.name} if job.is_service else {JOB_NAME: job.name, JOB_UID: job.name}
     if job.minimum is not None:
         labels |= {GANG_NAME: job.name, GANG_MINIMUM: str(job.minimum)}
     return pod(
@@ -204,7 +242,7 @@ def _template(job: Job) -> dict:
         namespace=job.namespace,
         labels=labels,
         schedulerName="ganger",
-        restartPolicy="Never",
+        restartPolicy="Always" if job.is_service else "Never",
         priority=job.priority,
         terminationGracePeriodSeconds=job.grace_s,
     )

@@ -5,15 +5,17 @@ ends after its grace period. These kubelets act on the objects of the API server
 """
 
 import enum
+from math import inf
 
-from failing_cluster.objects import HOUR, MINUTE, Objects, Pod
+from failing_cluster.objects import MINUTE, Objects, Pod
+from ganger.domain.kube.taints import UNREACHABLE_KEY
 from ganger.domain.kube.times import rfc3339
 from ganger.testing.manifests import node
 from support.api_servers.unreliable_api_server import with_conditions
 
 GPUS_OF_A_NODE = 8
 _TOLERATION = 5 * MINUTE
-_QUARANTINE = MINUTE
+QUARANTINE = MINUTE
 """The garbage collector waits for so long before it deletes the Pods of a deleted node."""
 _REJECTED = {
     "reason": "UnexpectedAdmissionError",
@@ -32,9 +34,6 @@ class Fault(enum.StrEnum):
     REFILLED = "is kept full by another scheduler"
 
 
-REFUSING = (Fault.REJECTS, Fault.REJECTS_LARGE, Fault.DENIED, Fault.DENIED_LATE)
-
-
 class Kubelets:
     def __init__(self, objects: Objects, count: int) -> None:
         self._objects, self._server = objects, objects.server
@@ -43,19 +42,8 @@ class Kubelets:
         self.cordoned: set[str] = set()
         self.changed_at: dict[str, int] = {}
         """When each node was last added, deleted, broken or repaired."""
-        self._suspect_until: dict[str, int] = {}
         for _ in range(count):
             self.add_node()
-
-    def healthy(self) -> list[str]:
-        """The nodes that ganger must use. A node that has lost GPUs is healthy with the remaining GPUs."""
-        return [
-            name
-            for name in self.names
-            if self.faults.get(name) in (None, Fault.LOSES_GPUS)
-            and name not in self.cordoned
-            and self._suspect_until.get(name, 0) <= self._objects.now
-        ]
 
     def works(self, pod: Pod) -> bool:
         is_reachable = pod.node in self.names and self.faults.get(pod.node) != Fault.DIES
@@ -78,12 +66,10 @@ class Kubelets:
         self._server.remove("Node", name)
 
     def drain(self, name: str) -> None:
-        """Cordon the node and evict its Pods, as `kubectl drain` does."""
+        """Cordon the node and evict its Pods, as `kubectl drain` does. It waits for disruption budgets."""
         self.cordoned.add(name)
         self._put_node(name)
-        for pod in self._objects.on_nodes():
-            if pod.node == name and pod.is_active:
-                self._evict(pod, "EvictionByEvictionAPI")
+        self._evict_from_drained_nodes()
 
     def uncordon(self, name: str) -> None:
         self.cordoned.discard(name)
@@ -99,12 +85,8 @@ class Kubelets:
             self._put_node(name)
 
     def repair(self, name: str) -> None:
-        now = self._objects.now
-        # No object shows the repair of such a node, and ganger tries the node after pauses that double.
-        if self.faults.pop(name) in REFUSING:
-            until = now + (now - self.changed_at[name]) + HOUR
-            self._suspect_until[name] = max(self._suspect_until.get(name, 0), until)
-        self.changed_at[name] = now
+        del self.faults[name]
+        self.changed_at[name] = self._objects.now
         self._server.denied_nodes.discard(name)
         self._server.nodes_denied_late.discard(name)
         self._put_node(name)
@@ -130,6 +112,7 @@ class Kubelets:
                 )
             else:
                 self._server.edit("Pod", pod.key, "status", phase="Running", startTime=rfc3339(now))
+        self._evict_from_drained_nodes()
 
     def times(self) -> list[int | None]:
         return [self._due(pod) for pod in self._objects.on_nodes()]
@@ -138,7 +121,7 @@ class Kubelets:
         """When `pod` next changes on its node; None if it does not."""
         fault = self.faults.get(pod.node)
         if pod.node not in self.names:
-            return self.changed_at[pod.node] + _QUARANTINE
+            return self.changed_at[pod.node] + QUARANTINE
         if pod.grace_end is not None:
             return None if fault in (Fault.DIES, Fault.HANGS) else pod.grace_end
         if fault == Fault.DIES:
@@ -150,7 +133,7 @@ class Kubelets:
         made = node(name, gpu=GPUS_OF_A_NODE - 2 * (fault == Fault.LOSES_GPUS))
         if fault == Fault.DIES:
             since = rfc3339(self.changed_at[name])
-            unreachable = {"key": "node.kubernetes.io/unreachable", "timeAdded": since}
+            unreachable = {"key": UNREACHABLE_KEY, "timeAdded": since}
             taints += [unreachable | {"effect": effect} for effect in ("NoSchedule", "NoExecute")]
         if name in self.cordoned:
             taints.append({"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"})
@@ -158,6 +141,16 @@ class Kubelets:
         if taints:
             made["spec"] = made.get("spec", {}) | {"taints": taints}
         self._server.put(made)
+
+    def _evict_from_drained_nodes(self) -> None:
+        for pod in self._objects.on_nodes() if self.cordoned else ():
+            allowed = self._objects.allowed_disruptions(pod.job)
+            if pod.node in self.cordoned and pod.is_active and allowed > 0:
+                self._evict(pod, "EvictionByEvictionAPI")
+                if allowed < inf:
+                    self._server.edit(
+                        "PodDisruptionBudget", pod.job, "status", disruptionsAllowed=allowed - 1
+                    )
 
     def _evict(self, pod: Pod, reason: str) -> None:
         self._mark_disrupted(pod, reason)

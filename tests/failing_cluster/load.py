@@ -1,4 +1,8 @@
-"""What a seed stands for: the size of the cluster, its settings, and when which jobs arrive."""
+"""What a seed stands for: the size of the cluster, its settings, and when which jobs arrive.
+
+A run has the jobs and the faults of an ordinary month, but all times above ten minutes are about ten times
+shorter. So the jobs meet each other's faults, backoffs and holds more often, at the same cost.
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -12,9 +16,9 @@ from ganger.domain.kube.policy import MILLION, GpuPolicy
 from ganger.domain.kube.times import SECOND
 
 TEAMS = ("red", "green", "blue")
-LONGEST_RUN = 12 * HOUR
-FAULTS_END = 5 * DAY
-RUN_END = 20 * DAY
+LONGEST_RUN = 2 * HOUR
+RUN_END = 2 * DAY
+URGENT = 100
 
 
 @dataclass(frozen=True)
@@ -25,39 +29,48 @@ class Scenario:
     policy: GpuPolicy
     use: float
     priorities: tuple[int, ...]
-    has_flood: bool
     has_other_scheduler: bool
 
     @classmethod
     def draw(cls, random: Random) -> "Scenario":
         policy = GpuPolicy(
-            hold_after_us=random.choice([1, 4, 12]) * HOUR,
+            hold_after_us=random.choice([30 * MINUTE, HOUR, 2 * HOUR]),
             hold_factor_millionths=random.choice([0, 1, 4]) * MILLION,
-            hold_for_lost_member_us=random.choice([2, 10]) * MINUTE,
+            hold_for_lost_member_us=random.choice([2, 2, 5]) * MINUTE,
         )
         return cls(
-            nodes=random.randint(4, 6),
+            nodes=random.randint(5, 8),
             policy=policy,
-            use=random.uniform(0.3, 0.7),
-            priorities=random.choice([(0,), (0,) * 15 + (100,), (0, 0, 0, 100), (0, 0, 0, 10, 100)]),
-            has_flood=random.random() < 0.3,
-            has_other_scheduler=random.random() < 0.25,
+            use=random.uniform(0.25, 0.45),
+            priorities=random.choice([(0,) * 15 + (URGENT,), (0,) * 4 + (URGENT,), (0,) * 5 + (10, URGENT)]),
+            has_other_scheduler=random.random() < 0.4,
         )
 
 
 def arrivals(scenario: Scenario, random: Random) -> Iterator[tuple[int, Job]]:
-    """The jobs, each with the time from the start of the run at which it is submitted."""
+    """Yield the jobs, each with the time from the start of the run at which it is submitted."""
     names, at = (f"j{number}" for number in count()), 0
     while at < RUN_END:
         job = _job(scenario, random, next(names))
         yield at, job
         gap = job.size * job.gpus * job.work / (scenario.use * scenario.nodes * GPUS_OF_A_NODE)
         at += whole_seconds(random.expovariate(1 / gap))
-    if scenario.has_flood:  # one team submits more than the whole cluster can do in a week
-        at, team = whole_seconds(random.uniform(0, FAULTS_END)), random.choice(TEAMS)
-        for _ in range(scenario.nodes * 16):
-            work = whole_seconds(random.uniform(0.8, 1) * LONGEST_RUN)
-            yield at, Job(team, next(names), 1, GPUS_OF_A_NODE, None, 0, work)
+    for at in moments(random, 24 * HOUR):  # one team submits several times what the cluster can run at once
+        team = random.choice(TEAMS)
+        for _ in range(scenario.nodes * 3):
+            yield at, Job(team, next(names), 1, GPUS_OF_A_NODE, None, 0, _work(random))
+    for at in moments(random, 16 * HOUR):  # before a deadline, urgent jobs want all nodes
+        team, work = random.choice(TEAMS), _work(random)
+        for number in range(scenario.nodes + 1):
+            yield at + number * MINUTE, Job(team, next(names), 1, GPUS_OF_A_NODE, None, URGENT, work)
+        for _ in range(3):
+            yield at, Job(random.choice(TEAMS), next(names), 1, random.choice([1, 4]), None, 0, _work(random))
+
+
+def moments(random: Random, mean_gap: int) -> Iterator[int]:
+    """Yield a random time in each span of `mean_gap`. So all runs have about the same cost."""
+    for begin in range(0, RUN_END, mean_gap):
+        yield begin + whole_seconds(random.uniform(0, mean_gap))
 
 
 def whole_seconds(microseconds: float) -> int:
@@ -65,18 +78,30 @@ def whole_seconds(microseconds: float) -> int:
     return int(microseconds) // SECOND * SECOND
 
 
+def _work(random: Random) -> int:
+    return whole_seconds(random.uniform(0.3, 1) * LONGEST_RUN)
+
+
 def _job(scenario: Scenario, random: Random, name: str) -> Job:
-    size = random.choice([1, 1, 2, 2, 2, 3, scenario.nodes - 1])
+    nodes = scenario.nodes
+    shapes = [(1, 1), (1, 4), (1, 8), (2, 8), (2, 8), (3, 8), (3, 4), (5, 4), (6, 2), (nodes - 1, 8)]
+    size, gpus = random.choice([(16, 2), (32, 1)] if random.random() < 0.03 else shapes)
     minimum = random.choice([None, 1] if size == 1 else [size] * 6 + [size - 1, None])
-    return Job(
+    job = Job(
         namespace=random.choice(TEAMS),
         name=name,
         size=size,
-        gpus=random.choice([8, 8, 8, 8, 4, 1]),
+        gpus=gpus,
         minimum=minimum,
         priority=random.choice(scenario.priorities),
-        work=whole_seconds(random.uniform(0.3, 1) * LONGEST_RUN),
+        work=_work(random),
         grace_s=random.choice([5, 30, 300]),
         replaces_terminating=random.random() < 0.7,
-        patience=random.choice([10 * MINUTE, 3 * HOUR]),
+        patience=random.choice([MINUTE, 10 * MINUTE, 30 * MINUTE]),
+        has_budget=random.random() < 0.15,
     )
+    if size * gpus <= 16 and random.random() < 0.1:
+        job.is_service, job.minimum, job.replaces_terminating, job.work = True, None, True, 3 * job.work
+    elif size <= 5 and random.random() < 0.04:
+        job.crashes_after = random.choice([20 * SECOND, 3 * MINUTE])
+    return job

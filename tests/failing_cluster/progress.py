@@ -1,42 +1,39 @@
-"""The judge of what must happen in time. It reads the Pods and Nodes, and knows which nodes are broken.
+"""The judge of what must happen in time.
 
-A promise is a deadline for a job to run. It is made when its conditions begin to hold, and is dropped when
-they end. No deadline depends on the length of the run or of a backlog.
+A promise is a deadline. It is made when its conditions begin to hold, and is dropped when they end. Each
+waiting job is judged by the capacity that is left for it, whichever other jobs wait.
 
-- *First in line.* No other job of its priority or above lacks Pods, and the job fits on the healthy nodes if
-  lower priorities are evicted. It runs within an hour.
-- *Its team's turn.* The job has waited longest in its team, no higher priority waits, and it fits on the
-  healthy nodes once the running jobs of its priority have ended. It runs within `longest_wait`.
-- *Its nodes back.* Members of a running gang have failed on healthy nodes, and no higher priority waits. The
-  gang runs again within `holdForLostMember`, if its Job replaces the Pods in that time.
+- *Free capacity.* The job fits beside the running Pods and the allowed reservations. It starts at once.
+- *Preemption.* It fits if lower priorities are evicted. It starts after their grace periods and its pauses.
+- *No wait for a stuck Pod.* A preemptor gives up a node that a stuck Pod blocks.
+- *An earned hold.* It has waited long enough, and no job whose turn is earlier holds nodes. It holds at once.
+- *No other hold.* A hold that its job has not earned ends at once.
+- *Its team's turn.* It has waited longest in its team, and fits once the jobs of its priority have ended. It
+  starts within `longest_wait`.
 """
 
-from collections.abc import Callable, Iterator
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from failing_cluster.job_records import JobRecord, JobRecords
 from failing_cluster.kubelets import Kubelets
 from failing_cluster.load import LONGEST_RUN, TEAMS
-from failing_cluster.objects import HOUR, MINUTE, Objects, Pod
+from failing_cluster.objects import MINUTE, Objects, Pod
+from failing_cluster.refusals import LONGEST_RETRY, Refusals
+from failing_cluster.reservations import SLACK, Reservations, Rule, Share, against, places
 from failing_cluster.safety import SafetyJudge, Violation
 from ganger.domain.kube.policy import GpuPolicy
 
-FIRST_IN_LINE = "the first in line does not start"
+FREE_CAPACITY = "a job waits beside free capacity"
+PREEMPTION = "a preemptor does not start"
+STUCK_VICTIM = "a preemptor waits for a stuck Pod"
+EARNED_HOLD = "a job does not get the hold that it has earned"
+UNEARNED_HOLD = "a job holds nodes that it has not earned"
 TEAMS_TURN = "a team starves"
-NODES_BACK = "a gang does not get its nodes back"
 
-
-class _Job(NamedTuple):
-    """A Job as its objects show it. `active` and `working` count Pods."""
-
-    key: str
-    size: int
-    sample: Pod
-    active: int
-    working: int
-
-    @property
-    def runs(self) -> bool:
-        return self.working >= self.sample.minimum
+_EVICTION_TIME = 8 * MINUTE
+"""The longest grace period of the simulation, `stuckAfter`, and a minute."""
 
 
 class _Promise(NamedTuple):
@@ -51,105 +48,105 @@ def longest_wait(policy: GpuPolicy) -> int:
 
 
 class ProgressJudge:
-    def __init__(self, objects: Objects, kubelets: Kubelets, safety: SafetyJudge, policy: GpuPolicy) -> None:
-        self._objects, self._kubelets, self._safety, self._policy = objects, kubelets, safety, policy
-        self._promises: dict[tuple[str, str], _Promise] = {}
-        """By name and job."""
-        self._samples: dict[str, Pod] = {}
-        """A Pod of each Job, since a Job can be without Pods during its backoff."""
-        self._waiting: dict[str, None] = {}
-        """The jobs that do not run, the longest wait first. A wait begins again with a job's new Pods."""
-        self._newest: dict[str, str] = {}
-        self._nodes_of_running: dict[str, set[str]] = {}
-        self._lost_nodes: dict[str, set[str]] = {}
-        self._have_all_pods: set[str] = set()
-        self.kept = dict.fromkeys((FIRST_IN_LINE, TEAMS_TURN, NODES_BACK), 0)
-        """How many promises of each name have ended with the start of their job."""
+    def __init__(
+        self,
+        objects: Objects,
+        kubelets: Kubelets,
+        jobs: JobRecords,
+        refusals: Refusals,
+        reservations: Reservations,
+        safety: SafetyJudge,
+        policy: GpuPolicy,
+    ) -> None:
+        self._objects, self._kubelets, self._jobs, self._refusals = objects, kubelets, jobs, refusals
+        self._reservations, self._safety, self._policy = reservations, safety, policy
+        self._promises: dict[tuple[str, str, int], _Promise] = {}
+        """By name, job, and the number of its bindings. So a binding fulfils a promise."""
+        self.made: Counter[str] = Counter()
+        """How many promises of each name there have been."""
 
     def judge(self) -> None:
         """Call this at each time at which something has changed, once the cluster has settled."""
-        now, jobs = self._objects.now, {job.key: job for job in self._jobs()}
-        for (name, key), promise in self._promises.items():
-            if promise.deadline < now and (name != NODES_BACK or key in self._have_all_pods):
-                waited = (promise.deadline - promise.since) / MINUTE
-                raise Violation(name, f"{key} could have run for more than {waited:.0f} minutes")
-            self.kept[name] += key in jobs and jobs[key].runs
-        waiting = {key: None for key, job in jobs.items() if not job.runs}
-        created = {key: self._objects.by_job().get(key, [job.sample])[-1].key for key, job in jobs.items()}
-        unchanged = (key for key in self._waiting if key in waiting and created[key] == self._newest[key])
-        self._waiting, self._newest = dict.fromkeys(unchanged) | waiting, created
-        self._promises = {
-            (name, job.key): self._promises.get((name, job.key)) or _Promise(now, now + bound)
-            for name, job, bound in self._due(jobs)
-        }
-        self._have_all_pods = {key for key, job in jobs.items() if job.active == job.size}
-        self._nodes_of_running = {
-            key: {pod.node for pod in self._objects.by_job()[key] if self._kubelets.works(pod)}
-            for key, job in jobs.items()
-            if job.runs
-        }
+        now, before, self._promises = self._objects.now, self._promises, {}
+        for name, job, bound in self._due():
+            key = name, job.key, job.bindings
+            self.made[name] += key not in before
+            promise = self._promises[key] = before.get(key) or _Promise(now, now + bound)
+            if promise.deadline <= now:
+                raise Violation(name, f"{job.key}, for {(now - promise.since) / MINUTE:.1f} minutes")
 
     def times(self) -> list[int]:
-        return [promise.deadline + MINUTE for promise in self._promises.values()]
+        """Return the later times at which a promise may be made or broken without a change of an object."""
+        times = [*self._reservations.times(), *self._refusals.times()]
+        times += (promise.deadline for promise in self._promises.values())
+        times += map(self._jobs.stuck_at, self._objects.on_nodes())
+        if (after := self._policy.hold_after_us) is not None:
+            overdue = self._objects.now + after + SLACK
+            times += (overdue - self._jobs.least_wait(job) for job in self._jobs if job.waits_whole)
+        return [at for at in times if at is not None and at > self._objects.now]
 
-    def _jobs(self) -> Iterator[_Job]:
-        by_job = self._objects.by_job()
-        for (kind, key), body in self._objects.server.objects.items():
-            if kind == "Job":
-                pods = by_job.get(key, ())
-                sample = self._samples.get(key) or self._samples.setdefault(key, pods[0])
-                active, working = sum(pod.is_active for pod in pods), sum(map(self._kubelets.works, pods))
-                yield _Job(key, body["spec"]["parallelism"], sample, active, working)
-
-    def _due(self, jobs: dict[str, _Job]) -> Iterator[tuple[str, _Job, int]]:
-        """The promises whose conditions hold now, each with its job and its bound."""
-        lacking = [job for job in jobs.values() if job.working < job.size]
-        top = max((job.sample.priority for job in lacking), default=0)
-        rivals = [job for job in lacking if job.sample.priority == top]
-        waiting = [jobs[key] for key in self._waiting if jobs[key].sample.priority == top]
-
-        def stays(pod: Pod) -> bool:
-            """A gang below its minimum keeps its nodes from jobs of the same priority, and does not end."""
-            return pod.priority > top or (
-                pod.priority == top and (pod.job in self._waiting or not pod.is_gangers)
-            )
-
-        if len(rivals) == 1 and waiting and self._fits(waiting[0], lambda pod: pod.priority >= top):
-            # Each eviction that was in vain doubles the pause before the next eviction.
-            pause = MINUTE << len(self._safety.evictions_for[waiting[0].key])
-            yield FIRST_IN_LINE, waiting[0], HOUR + pause
-        for team in TEAMS:
-            first = next((job for job in waiting if job.key.startswith(f"{team}/")), None)
-            if first is not None and self._fits(first, stays):
-                yield TEAMS_TURN, first, longest_wait(self._policy)
+    def _due(self) -> Iterator[tuple[str, JobRecord, int]]:
+        """Yield the promises whose conditions hold now, each with its job and its bound."""
+        reservations, shares = self._reservations, self._reservations.shares()
+        holders = [self._jobs.by_key[key] for key in reservations.holds]
+        for job in holders:
+            if not reservations.hold_is_earned(job):
+                yield UNEARNED_HOLD, job, SLACK
+        waiting = sorted((job for job in self._jobs if job.waits), key=lambda job: -job.most_wait)
+        teams = set()
         for job in waiting:
-            if self._may_return(job):
-                yield NODES_BACK, job, self._policy.hold_for_lost_member_us
+            retry = LONGEST_RETRY * self._refusals.backs_off(job)
+            reserved = against(job, shares)
+            if nominated := reservations.nominated_nodes(job):
+                beside_stuck = reservations.free_gpus(
+                    set(nominated) & self._objects.nodes().keys(), self._jobs.is_stuck
+                )
+                if any(
+                    gpus < min(job.gpus, self._objects.gpus_of(node)) for node, gpus in beside_stuck.items()
+                ):
+                    yield STUCK_VICTIM, job, _EVICTION_TIME
+            if self._fits_free_capacity(job, reserved):
+                yield FREE_CAPACITY, job, SLACK + retry
+            elif self._fits_by_preemption(job, reserved):
+                # Each broken node can cost an eviction in vain, which doubles the pause before the next.
+                broken = len(self._kubelets.faults)
+                pause = MINUTE << (self._safety.evictions_since_run[job.key] + broken)
+                yield PREEMPTION, job, (1 + broken) * (_EVICTION_TIME + retry) + pause
+            elif job.waits_whole and self._policy.hold_after_us is not None:
+                has_turn = not any(each is job or reservations.may_hold_before(each, job) for each in holders)
+                if (
+                    has_turn
+                    and all(each.job is not job for each in shares)
+                    and reservations.must_hold(job, shares)
+                ):
+                    yield EARNED_HOLD, job, SLACK + retry
+                if (job.namespace, job.priority) not in teams and self._fits_when_peers_end(job, reserved):
+                    yield TEAMS_TURN, job, longest_wait(self._policy)
+            teams.add((job.namespace, job.priority))
 
-    def _fits(self, job: _Job, is_in_the_way: Callable[[Pod], bool]) -> bool:
-        free = {node: self._objects.gpus_of(node) for node in self._kubelets.healthy()}
-        for pod in self._objects.on_nodes():
-            if pod.node in free and pod.job != job.key and is_in_the_way(pod):
-                free[pod.node] -= pod.gpus
-        has_pods = job.active >= job.sample.minimum or not self._awaits_an_end(job)
+    def _fits_free_capacity(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
+        nodes = self._refusals.good_nodes(job, with_retries=job.key not in self._reservations.holds)
+        return places(self._reservations.free_gpus(nodes), job, reserved) >= job.needed
+
+    def _fits_by_preemption(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
+        def stays(pod: Pod) -> bool:
+            return pod.priority >= job.priority or self._jobs.is_stuck(pod)
+
         return (
-            has_pods and sum(max(gpus, 0) // job.sample.gpus for gpus in free.values()) >= job.sample.minimum
+            places(self._reservations.free_gpus(self._sound_nodes(job), stays), job, reserved) >= job.needed
         )
 
-    def _awaits_an_end(self, job: _Job) -> bool:
-        """Whether a Pod of `job` is terminating. Its Job may not replace the Pod until it has ended."""
-        return any(pod.uses_node and not pod.is_active for pod in self._objects.by_job().get(job.key, ()))
+    def _fits_when_peers_end(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
+        def stays(pod: Pod) -> bool:
+            """A service does not end, and neither does a gang below its minimum."""
+            owner = self._jobs.by_key.get(pod.job)
+            is_endless = pod.is_service or (owner is not None and len(owner.bound) < pod.minimum)
+            return pod.priority > job.priority or is_endless or self._jobs.is_stuck(pod)
 
-    def _may_return(self, job: _Job) -> bool:
-        """Whether the gang `job` has just lost members, and the nodes on which it ran are still usable."""
-        if (promise := self._promises.get((NODES_BACK, job.key))) is None:
-            if job.sample.minimum < 2 or job.key not in self._nodes_of_running:
-                return False
-            self._lost_nodes[job.key] = self._nodes_of_running[job.key]
-        elif self._objects.now >= promise.deadline:
-            return job.key in self._have_all_pods
-        nodes = self._lost_nodes[job.key]
-        is_intact = all(name not in self._kubelets.faults for name in nodes)
-        on_them = (pod for pod in self._objects.on_nodes() if pod.node in nodes)
-        is_taken = any(pod.priority > job.sample.priority for pod in on_them)
-        return is_intact and not is_taken and not self._awaits_an_end(job)
+        higher = [each for each in reserved if each.job.priority > job.priority]
+        if any(each.rule is Rule.HOLD for each in higher):  # only one job can hold nodes of this pool
+            return False
+        return places(self._reservations.free_gpus(self._sound_nodes(job), stays), job, higher) >= job.needed
+
+    def _sound_nodes(self, job: JobRecord) -> list[str]:
+        return [node for node in self._refusals.good_nodes(job) if node not in self._kubelets.faults]

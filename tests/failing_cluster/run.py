@@ -10,7 +10,7 @@ from failing_cluster.cluster import FailingCluster
 from failing_cluster.faults import Faults
 from failing_cluster.jobs import Job
 from failing_cluster.load import RUN_END, Scenario, arrivals
-from failing_cluster.objects import DAY
+from failing_cluster.objects import DAY, HOUR
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from support.objects.build import START
@@ -18,7 +18,7 @@ from support.objects.build import START
 DAYS = RUN_END // DAY
 
 
-def simulate(seed: int, days: int = DAYS) -> "Run":
+def simulate(seed: int, days: float = DAYS) -> "Run":
     """The finished run. Any error that is raised has a note with the seed."""
     with (
         TemporaryDirectory(prefix="ganger-failures-") as folder,
@@ -26,7 +26,7 @@ def simulate(seed: int, days: int = DAYS) -> "Run":
     ):
         run = Run(seed, EventLog(store, "failing"))
         try:
-            run.run_until(START + days * DAY)
+            run.run_until(START + int(days * DAY))
         except Exception as error:
             error.add_note(run.description())
             raise
@@ -40,8 +40,7 @@ class Run(FailingCluster):
         super().__init__(log, scenario.nodes, scenario.policy, evicts_others=scenario.has_other_scheduler)
         for at, job in arrivals(scenario, random):
             self.plan(START + at, partial(self._submit, job))
-        for at, fault in Faults(scenario, random, self.kubelets, self.jobs, self.world.restart).plan():
-            self.plan(START + at, fault)
+        Faults(scenario, random, self).plan()
 
     def description(self) -> str:
         broken = "; ".join(f"{name} {fault}" for name, fault in self.kubelets.faults.items())
@@ -52,16 +51,11 @@ class Run(FailingCluster):
 
     def _submit(self, job: Job) -> None:
         self.jobs.submit(job)
-        self.plan(self.objects.now + DAY, partial(self._give_up_if_hopeless, job))
+        self.plan(
+            self.objects.now + (DAY if job.crashes_after is None else 6 * HOUR), partial(self._give_up, job)
+        )
 
-    def _give_up_if_hopeless(self, job: Job) -> None:
-        """Once a day, an owner looks at its job, and deletes it if it cannot run on the healthy nodes."""
-        if job.key not in self.jobs.jobs:
-            return
-        places = sum(self.objects.gpus_of(node) // job.gpus for node in self.kubelets.healthy())
-        pods = self.objects.by_job().get(job.key, ())
-        hangs = not job.replaces_terminating and any(each.uses_node and not each.is_active for each in pods)
-        if job.runs_since is None and (hangs or places < (job.minimum or 1)):
+    def _give_up(self, job: Job) -> None:
+        """Delete a job that has crashed for hours, or has not finished in a day, as its owner would."""
+        if job.key in self.jobs.jobs:
             self.jobs.delete(job)
-        else:
-            self.plan(self.objects.now + DAY, partial(self._give_up_if_hopeless, job))

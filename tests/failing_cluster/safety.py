@@ -1,13 +1,14 @@
 """The judge of what must never happen. It reads the objects and the requests of the API server."""
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from math import log2
+from typing import NamedTuple
 
-from failing_cluster.objects import MINUTE, Objects, Pod, read_pod
+from failing_cluster.objects import LONG_RUN, MINUTE, Objects, Pod, read_pod
 from support.api_servers.unreliable_api_server import BindingRequest, key_of
 
-_FREE_EVICTIONS = 5
-"""How often a preemptor may evict before its pauses must show. Victims on several nodes can hang in turn."""
+_FREE_EVICTIONS = 1
+"""How often a preemptor may evict again without a pause: its first nodes can refuse it."""
 
 
 class Violation(AssertionError):
@@ -18,16 +19,29 @@ class Violation(AssertionError):
         self.promise = promise
 
 
+class Turn(NamedTuple):
+    """What the requests of one turn of the scheduler have done."""
+
+    bound: list[Pod]
+    refused: list[BindingRequest]
+    victims: dict[str, list[Pod]]
+    """By the job of their preemptor, as they were before their deletion."""
+
+
 class SafetyJudge:
     def __init__(self, objects: Objects) -> None:
         self._objects, self._server = objects, objects.server
         self._dry_runs: dict[str, str] = {}
         """The node of the last dry run that each pending Pod has passed, the newest dry run last."""
-        self.evictions_for: dict[str, list[int]] = defaultdict(list)
-        """By job: the times at which Pods were evicted for it since its last start."""
+        self._eviction_times: dict[str, list[int]] = defaultdict(list)
+        """By job: when Pods were evicted for it since a long run, or since a victim did not stop."""
+        self._victims: dict[str, str] = {}
+        """The job of the preemptor of each terminating victim."""
+        self.evictions_since_run: Counter[str] = Counter()
+        """By job: how often Pods were evicted for it since a long run of all its Pods."""
         self.evictions = 0
 
-    def judge(self) -> None:
+    def judge(self) -> Turn:
         """Judge the requests since the last call. The kubelets must not have acted on them yet."""
         requests, self._server.binding_requests = self._server.binding_requests, []
         victims, self._server.deleted = self._server.deleted, []
@@ -37,8 +51,32 @@ class SafetyJudge:
                 if request.is_dry:
                     self._dry_runs[request.pod] = request.node
         self._judge_bindings([each for each in requests if not each.is_dry], set(map(key_of, victims)))
-        for victim in victims:
-            self._judge_eviction(read_pod(victim))
+        by_preemptor = defaultdict(list)
+        for victim in map(read_pod, victims):
+            by_preemptor[self._judge_eviction(victim)].append(victim)
+        bound = [self._objects.pod(each.pod) for each in requests if each.is_accepted and not each.is_dry]
+        return Turn(bound, [each for each in requests if not each.is_accepted], by_preemptor)
+
+    def forget_evictions(self) -> None:
+        """Forget the evictions that a long run has paid for, and those whose victim does not stop."""
+        objects = self._objects
+        for job in list(self.evictions_since_run):
+            active = [pod for pod in objects.by_job().get(job, ()) if pod.is_active]
+            runs = [objects.now - pod.started for pod in active if pod.started is not None]
+            if not runs:
+                continue
+            has_paid = sum(run >= LONG_RUN for run in runs) >= active[0].minimum
+            if has_paid or active[0].minimum < len(active):  # the other Pods need victims of their own
+                self._eviction_times.pop(job, None)
+            if has_paid and len(runs) == len(active) and min(runs) >= LONG_RUN:
+                del self.evictions_since_run[job]
+        for key, job in list(self._victims.items()):
+            pod = objects.pod(key)
+            if pod is None or pod.has_ended:
+                del self._victims[key]
+            elif objects.now > pod.grace_end or objects.is_unreachable(pod.node):
+                del self._victims[key]
+                self._eviction_times.pop(job, None)
 
     def _judge_bindings(self, requests: list[BindingRequest], victims: set[str]) -> None:
         """The `victims` may have been deleted just after their bindings."""
@@ -52,11 +90,9 @@ class SafetyJudge:
             placed = sum(each.uses_node and (each.is_active or each.key in victims) for each in members)
             if placed < pod.minimum and pod.job not in refused:
                 raise Violation("below the minimum", f"{pod.job} got {placed} of {pod.minimum} Pods")
-            if placed >= pod.minimum:
-                self.evictions_for.pop(pod.job, None)
 
-    def _judge_eviction(self, victim: Pod) -> None:
-        """Before an eviction, the preemptor has passed a dry run on a node of the victim's job."""
+    def _judge_eviction(self, victim: Pod) -> str:
+        """Return the job of the preemptor, which has passed a dry run on a node of the victim's job."""
         objects, now = self._objects, self._objects.now
         nodes = {victim.node, *(each.node for each in objects.by_job().get(victim.job, ()))}
         # A victim without a node was about to be bound, to a node that no object shows.
@@ -65,11 +101,18 @@ class SafetyJudge:
         preemptor = next((each.job for each in tried if each and each.priority > victim.priority), None)
         if preemptor is None:
             raise Violation("evicted for no higher priority", f"{victim.key} on {victim.node}")
+        left = sum(each.uses_node and each.is_active for each in objects.by_job().get(victim.job, ()))
+        if 0 < left < victim.minimum:
+            raise Violation(
+                "a gang is evicted in part", f"{victim.job} keeps {left} of {victim.minimum} Pods"
+            )
         self.evictions += 1
-        times = self.evictions_for[preemptor]
+        self._victims[victim.key], times = preemptor, self._eviction_times[preemptor]
         if now not in times:
+            self.evictions_since_run[preemptor] += 1
             times.append(now)
         for earlier, since in enumerate(reversed(times)):
             if earlier > _FREE_EVICTIONS + log2(1 + (now - since) / MINUTE):
                 details = f"{preemptor} has evicted {earlier + 1} times in {(now - since) // MINUTE} minutes"
                 raise Violation("evictions do not die down", details)
+        return preemptor

@@ -34,6 +34,7 @@ SCENARIOS = (
     "backups",
     "scheduler",
     "failures",
+    "mutations",
     "properties",
 )
 MINUTES = 10

@@ -394,10 +394,10 @@ def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
 def test_no_job_of_a_failing_cluster_is_said_to_fit_while_it_waits(sqlite_store, seed):
     run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()
     world = run.world
-    while (now := run.objects.now) < START + 4 * DAY:
+    while (now := run.objects.now) < START + DAY // 2:
         run._step()
         for key, each in run.jobs.jobs.items():
-            if each.runs_since is not None or now < asked_at.get(key, 0) + 3 * HOUR:
+            if each.runs_since is not None or now < asked_at.get(key, 0) + HOUR:
                 continue
             asked_at[key] = now
             found = texts(told := why_job(world.cluster, Ref.of(f"Job/{key}")))

@@ -1,0 +1,76 @@
+"""The policy `gpu` without one of its rules. The judges must notice each of these."""
+
+from collections.abc import Callable
+
+import pytest
+from msgspec.structs import replace
+
+from ganger.domain.log import events as ev
+from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_room, policy
+from ganger.domain.state import reducer
+from ganger.domain.state.gpu import jobs, vacancies, waits
+from support.running import binding_world
+
+
+def no_node_is_avoided(patch: pytest.MonkeyPatch) -> None:
+    patch.setitem(reducer.REDUCERS, ev.NodeRefused, lambda *_: None)
+
+
+def a_failed_gang_keeps_no_capacity(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(kept_room, "will_replace", lambda *_: False)
+
+
+def no_pod_is_stuck(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(binding_world, "newly_stuck", lambda *_: [])
+    patch.setattr(binding_world, "next_stuck", lambda _: None)
+
+
+def no_preemption_pauses(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(policy, "unless_paused", lambda _state, _entity, found, _now: found)
+
+
+def namespaces_take_no_turns(patch: pytest.MonkeyPatch) -> None:
+    for module in (candidates, contenders, holds):
+        patch.setattr(
+            module,
+            "turn_to_hold",
+            lambda _, each: (-each.priority, not each.is_short, each.timestamp, each.arrival),
+        )
+
+
+def no_gang_holds_nodes(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(policy, "change_of_hold", lambda *_: None)
+
+
+def no_capacity_is_kept_in_a_backoff(patch: pytest.MonkeyPatch) -> None:
+    for module in (kept_room, vacancies):
+        patch.setattr(module, "backoff_of", lambda _: 0)
+
+
+def a_job_loses_its_place(patch: pytest.MonkeyPatch) -> None:
+    """The capacity of a gang is still kept during its backoff, but not while its new Pods wait."""
+    patch.setattr(kept_room, "end_of_return", lambda record: record and record.lost_us and record.lost_us + 1)
+    patch.setattr(jobs, "_single_pod_added", lambda *_: None)
+    patch.setattr(waits, "kept_wait", lambda *_: 0)
+
+
+def a_binding_pays_for_an_eviction(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(
+        jobs, "replace", lambda record, **new: replace(record, **new | {"pause": None, "unpaid": None})
+    )
+
+
+MUTATIONS: dict[str, Callable[[pytest.MonkeyPatch], None]] = {
+    each.__name__: each
+    for each in (
+        no_node_is_avoided,
+        a_failed_gang_keeps_no_capacity,
+        no_pod_is_stuck,
+        no_preemption_pauses,
+        namespaces_take_no_turns,
+        no_gang_holds_nodes,
+        no_capacity_is_kept_in_a_backoff,
+        a_job_loses_its_place,
+        a_binding_pays_for_an_eviction,
+    )
+}
