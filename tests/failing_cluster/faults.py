@@ -28,7 +28,7 @@ class Faults:
             (self._drain_a_node, 10 * HOUR),
             (self._replace_a_node, 16 * HOUR),
             (self._lend_a_node, 30 * HOUR),
-            (partial(self._fail_members, together=True), 3 * HOUR),
+            (partial(self._fail_members, together=True), 2 * HOUR),
             (partial(self._fail_members, together=False), 6 * HOUR),
             (self._suspend_a_job, 8 * HOUR),
             (self._cluster.world.restart, 30 * HOUR),

@@ -19,6 +19,7 @@ TEAMS = ("red", "green", "blue")
 LONGEST_RUN = 2 * HOUR
 RUN_END = 2 * DAY
 URGENT = 100
+_CRASH_TIMES = (20 * SECOND, 3 * MINUTE)
 
 
 @dataclass(frozen=True)
@@ -59,6 +60,11 @@ def arrivals(scenario: Scenario, random: Random) -> Iterator[tuple[int, Job]]:
         team = random.choice(TEAMS)
         for _ in range(scenario.nodes * 3):
             yield at, Job(team, next(names), 1, GPUS_OF_A_NODE, None, 0, _work(random))
+        if random.random() < 0.6:  # meanwhile, an urgent job has a bug
+            size = random.choice([1, 2])
+            broken = Job(random.choice(TEAMS), next(names), size, GPUS_OF_A_NODE, size, URGENT, HOUR)
+            broken.crashes_after = random.choice(_CRASH_TIMES)
+            yield at + 5 * MINUTE, broken
     for at in moments(random, 16 * HOUR):  # before a deadline, urgent jobs want all nodes
         team, work = random.choice(TEAMS), _work(random)
         for number in range(scenario.nodes + 1):
@@ -103,5 +109,5 @@ def _job(scenario: Scenario, random: Random, name: str) -> Job:
     if size * gpus <= 16 and random.random() < 0.1:
         job.is_service, job.minimum, job.replaces_terminating, job.work = True, None, True, 3 * job.work
     elif size <= 5 and random.random() < 0.04:
-        job.crashes_after = random.choice([20 * SECOND, 3 * MINUTE])
+        job.crashes_after = random.choice(_CRASH_TIMES)
     return job

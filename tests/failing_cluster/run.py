@@ -52,7 +52,7 @@ class Run(FailingCluster):
     def _submit(self, job: Job) -> None:
         self.jobs.submit(job)
         self.plan(
-            self.objects.now + (DAY if job.crashes_after is None else 6 * HOUR), partial(self._give_up, job)
+            self.objects.now + (DAY if job.crashes_after is None else 4 * HOUR), partial(self._give_up, job)
         )
 
     def _give_up(self, job: Job) -> None:

@@ -1,14 +1,10 @@
 """The judge of what must never happen. It reads the objects and the requests of the API server."""
 
 from collections import Counter, defaultdict
-from math import log2
 from typing import NamedTuple
 
-from failing_cluster.objects import LONG_RUN, MINUTE, Objects, Pod, read_pod
+from failing_cluster.objects import DAY, LONG_RUN, MINUTE, Objects, Pod, read_pod
 from support.api_servers.unreliable_api_server import BindingRequest, key_of
-
-_FREE_EVICTIONS = 1
-"""How often a preemptor may evict again without a pause: its first nodes can refuse it."""
 
 
 class Violation(AssertionError):
@@ -28,13 +24,24 @@ class Turn(NamedTuple):
     """By the job of their preemptor, as they were before their deletion."""
 
 
+class _Unpaid(NamedTuple):
+    """A job has evicted so many `times`, last `at`. It has lost the capacity at `lost_after`, or later."""
+
+    times: int
+    at: int
+    cleared_at: int
+    """The end of the grace period of its first victim."""
+    lost_after: int
+
+
 class SafetyJudge:
     def __init__(self, objects: Objects) -> None:
         self._objects, self._server = objects, objects.server
         self._dry_runs: dict[str, str] = {}
         """The node of the last dry run that each pending Pod has passed, the newest dry run last."""
-        self._eviction_times: dict[str, list[int]] = defaultdict(list)
-        """By job: when Pods were evicted for it since a long run, or since a victim did not stop."""
+        self._unpaid: dict[str, _Unpaid] = {}
+        """By job: its evictions since a long run, or since a victim did not stop."""
+        self._refused: set[str] = set()
         self._victims: dict[str, str] = {}
         """The job of the preemptor of each terminating victim."""
         self.evictions_since_run: Counter[str] = Counter()
@@ -46,6 +53,8 @@ class SafetyJudge:
         requests, self._server.binding_requests = self._server.binding_requests, []
         victims, self._server.deleted = self._server.deleted, []
         for request in requests:
+            if not request.is_accepted and (pod := self._objects.pod(request.pod)):
+                self._note_refusal(pod.job)
             if request.is_accepted:
                 self._dry_runs.pop(request.pod, None)
                 if request.is_dry:
@@ -57,6 +66,12 @@ class SafetyJudge:
         bound = [self._objects.pod(each.pod) for each in requests if each.is_accepted and not each.is_dry]
         return Turn(bound, [each for each in requests if not each.is_accepted], by_preemptor)
 
+    def _note_refusal(self, job: str) -> None:
+        """After its first refused binding, a job tries other nodes without a pause."""
+        if job not in self._refused:
+            self._refused.add(job)
+            self._unpaid.pop(job, None)
+
     def forget_evictions(self) -> None:
         """Forget the evictions that a long run has paid for, and those whose victim does not stop."""
         objects = self._objects
@@ -66,8 +81,8 @@ class SafetyJudge:
             if not runs:
                 continue
             has_paid = sum(run >= LONG_RUN for run in runs) >= active[0].minimum
-            if has_paid or active[0].minimum < len(active):  # the other Pods need victims of their own
-                self._eviction_times.pop(job, None)
+            if has_paid:
+                self._unpaid.pop(job, None)
             if has_paid and len(runs) == len(active) and min(runs) >= LONG_RUN:
                 del self.evictions_since_run[job]
         for key, job in list(self._victims.items()):
@@ -76,7 +91,7 @@ class SafetyJudge:
                 del self._victims[key]
             elif objects.now > pod.grace_end or objects.is_unreachable(pod.node):
                 del self._victims[key]
-                self._eviction_times.pop(job, None)
+                self._unpaid.pop(job, None)
 
     def _judge_bindings(self, requests: list[BindingRequest], victims: set[str]) -> None:
         """The `victims` may have been deleted just after their bindings."""
@@ -84,6 +99,8 @@ class SafetyJudge:
         # Kubernetes binds one Pod at a time, so a refusal after the dry runs leaves a gang below its minimum.
         refused = {objects.pod(each.pod).job for each in requests if not each.is_accepted}
         for pod in (objects.pod(each.pod) for each in requests if each.is_accepted):
+            if (unpaid := self._unpaid.get(pod.job)) and objects.now == unpaid.cleared_at:
+                self._unpaid[pod.job] = unpaid._replace(lost_after=objects.now)
             if (free := objects.free_gpus(pod.node)) < 0:
                 raise Violation("overbooked", f"with {pod.key}, {pod.node} lacks {-free} GPUs")
             members = objects.by_job()[pod.job]
@@ -93,7 +110,7 @@ class SafetyJudge:
 
     def _judge_eviction(self, victim: Pod) -> str:
         """Return the job of the preemptor, which has passed a dry run on a node of the victim's job."""
-        objects, now = self._objects, self._objects.now
+        objects = self._objects
         nodes = {victim.node, *(each.node for each in objects.by_job().get(victim.job, ()))}
         # A victim without a node was about to be bound, to a node that no object shows.
         dry_runs = reversed(self._dry_runs.items())
@@ -107,12 +124,22 @@ class SafetyJudge:
                 "a gang is evicted in part", f"{victim.job} keeps {left} of {victim.minimum} Pods"
             )
         self.evictions += 1
-        self._victims[victim.key], times = preemptor, self._eviction_times[preemptor]
-        if now not in times:
-            self.evictions_since_run[preemptor] += 1
-            times.append(now)
-        for earlier, since in enumerate(reversed(times)):
-            if earlier > _FREE_EVICTIONS + log2(1 + (now - since) / MINUTE):
-                details = f"{preemptor} has evicted {earlier + 1} times in {(now - since) // MINUTE} minutes"
-                raise Violation("evictions do not die down", details)
+        self._victims[victim.key] = preemptor
+        ending = objects.pod(victim.key)
+        self._judge_pause(preemptor, objects.now if ending is None else ending.grace_end)
         return preemptor
+
+    def _judge_pause(self, job: str, cleared_at: int) -> None:
+        """After each eviction in vain, a job pauses twice as long, from a minute up to a day."""
+        now, before = self._objects.now, self._unpaid.get(job, _Unpaid(0, -1, 0, 0))
+        if before.at == now:
+            return
+        active = [pod for pod in self._objects.by_job()[job] if pod.is_active]
+        in_vain = before.times - (len(active) - active[0].minimum)  # further Pods need victims of their own
+        if in_vain > 0 and now - before.lost_after < min(MINUTE << (in_vain - 1), DAY):
+            details = (
+                f"{job} pauses for {(now - before.lost_after) / MINUTE:.1f} minutes after {in_vain} in vain"
+            )
+            raise Violation("evictions do not die down", details)
+        self._unpaid[job] = _Unpaid(before.times + 1, now, cleared_at, now)
+        self.evictions_since_run[job] += 1

@@ -87,3 +87,14 @@ def test_pauses_between_evictions_must_grow():
     evict_after_pauses(MINUTE << number for number in range(20))
     with pytest.raises(Violation, match="evictions do not die down"):
         evict_after_pauses([HOUR] * 20)
+
+
+def test_a_gang_must_be_evicted_entirely():
+    cluster = JudgedCluster()
+    first, second = cluster.submit("victim", 2)
+    cluster.bind(first, "n0")
+    cluster.bind(second, "n1")
+    cluster.judge()
+    cluster.evict(first, "n0", *cluster.submit("preemptor", priority=100))
+    with pytest.raises(Violation, match="a gang is evicted in part"):
+        cluster.judge()

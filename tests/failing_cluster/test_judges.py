@@ -1,0 +1,81 @@
+"""The judges notice a scheduler that does wrong. Each test spoils one step of the policy."""
+
+import pytest
+
+from failing_cluster.choices import HELD_CAPACITY, NEEDLESS_VICTIM, OUT_OF_TURN
+from failing_cluster.jobs import Job
+from failing_cluster.objects import DAY, HOUR, MINUTE
+from failing_cluster.progress import FREE_CAPACITY, UNEARNED_HOLD
+from failing_cluster.safety import Violation
+from ganger.domain.scheduling.gpu import holds, order, reservations
+from ganger.domain.scheduling.gpu import policy as gpu_policy
+from ganger.domain.state.gpu import jobs
+from ganger.store.log import EventLog
+from support.running.staged_failures import StagedFailures
+
+
+@pytest.fixture
+def cluster_of(sqlite_store):
+    return lambda nodes, **policy: StagedFailures(EventLog(sqlite_store, "failing"), nodes, **policy)
+
+
+def test_a_waiting_higher_priority_does_not_excuse_an_empty_node(cluster_of, monkeypatch):
+    cluster = cluster_of(1).submit("red/too-large", 2, priority=100)
+    monkeypatch.setattr(gpu_policy, "next_decision", lambda *_, **__: None)
+    monkeypatch.setattr(cluster.world, "next_due", lambda: None)
+    with pytest.raises(Violation, match=f"{FREE_CAPACITY}: blue/small"):
+        cluster.submit("blue/small", gpus=1).run(60)
+
+
+def test_an_evicted_gang_may_idle_its_other_nodes_for_only_an_hour(cluster_of, monkeypatch):
+    monkeypatch.setattr(jobs, "RETURN_US", 2 * HOUR)
+    cluster = cluster_of(2).submit("red/train", 2, grace_s=5).run(3600)
+    cluster.submit("blue/endless", gpus=1, priority=100).submit("green/other").run(3600)
+    with pytest.raises(Violation, match=f"{FREE_CAPACITY}: green/other"):
+        cluster.run(60)
+
+
+def test_short_runs_may_not_earn_a_gang_further_hours(cluster_of, monkeypatch):
+    monkeypatch.setattr(jobs, "PROPER_RUN_US", 0)
+    cluster = cluster_of(2).submit("red/broken", 2, crashes_after=MINUTE).submit("blue/small", gpus=1)
+    with pytest.raises(Violation, match=f"{FREE_CAPACITY}: blue/small"):
+        cluster.run(80 * 60)
+
+
+def test_an_evicted_sweep_may_not_pass_a_team_with_fewer_gpus(cluster_of, monkeypatch):
+    monkeypatch.setattr(order, "namespaces_compete", lambda _: False)
+    cluster = cluster_of(2)
+    cluster.jobs.submit(Job("red", "sweep", 2, 8, None, 0, DAY))
+    cluster.run(3600).submit("blue/other").submit("green/urgent", priority=100).run(300)
+    with pytest.raises(Violation, match=f"{OUT_OF_TURN}: red/sweep passes blue/other"):
+        cluster.delete("green/urgent").run(60)
+
+
+def test_a_hold_must_be_earned(cluster_of, monkeypatch):
+    monkeypatch.setattr(holds._Review, "_is_in_time", lambda *_: True)
+    cluster = cluster_of(2, hold_after_us=MINUTE).submit("red/old", gpus=1).run(3600)
+    with pytest.raises(Violation, match=UNEARNED_HOLD):
+        cluster.submit("blue/big", 2).run(300)
+
+
+def test_a_hold_must_keep_other_jobs_out(cluster_of, monkeypatch):
+    monkeypatch.setattr(reservations, "is_exempt", lambda *_: True)
+    cluster = cluster_of(2, hold_after_us=MINUTE, hold_factor_millionths=0)
+    cluster.submit("red/old", gpus=1).submit("blue/big", 2).run(300)
+    with pytest.raises(Violation, match=HELD_CAPACITY):
+        cluster.submit("green/small")
+
+
+def test_a_victim_must_be_needed(cluster_of, monkeypatch):
+    cluster = cluster_of(1).submit("red/first", gpus=4).submit("red/second", gpus=4)
+    settle = cluster.world.settle
+
+    def settle_and_evict_more():
+        settle()
+        (other,) = (pod for pod in cluster.objects.on_nodes() if pod.is_active)
+        cluster.world.server.deleted.append(cluster.world.server.objects["Pod", other.key])
+        cluster.world.server.delete_pod(other.key)
+
+    monkeypatch.setattr(cluster.world, "settle", settle_and_evict_more)
+    with pytest.raises(Violation, match=NEEDLESS_VICTIM):
+        cluster.submit("blue/urgent", gpus=4, priority=100)
