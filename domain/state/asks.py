@@ -32,9 +32,8 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
         key = None if state.has_bound(tree.group) else tree.group.topology_key
     counts = Counter(pod.spec.shape for pod in pods)
     unscored = tuple((_unscored(shape), count) for shape, count in counts.items())
-    return Demand(
-        unscored, needed, entity.priority, pods[0].spec.scheduler, key, entity.admitted_us is not None
-    )
+    is_admitted, is_returning = entity.admitted_us is not None, entity.gpus < 0
+    return Demand(unscored, needed, entity.priority, pods[0].spec.scheduler, key, is_admitted, is_returning)
 
 
 def fewest_lacking(state: State, tree: Tree) -> int:

@@ -322,6 +322,8 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Whether `pod` turned out to be a victim. Then its capacity is meant for the preemptor."""
     owner: str | None = None
     """`wanted_pods.owner_of` of `pod`: the job that may make the whole gang again."""
+    was_held: bool = False
+    """Whether another gang held `node` when the Pod was lost."""
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -329,11 +331,13 @@ class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
     `succeeded` counts, for each PodGroup, the members that have succeeded and that no Pod has replaced yet.
     Since `short_us`, these members and the members on nodes together have been fewer than its minimum.
+    `before_binding` is what was `expected` before members were assumed. It returns if all bindings fail.
     """
 
     expected: tuple[Vacancy, ...] = ()
     succeeded: tuple[tuple[str, int], ...] = ()
     short_us: int | None = None
+    before_binding: tuple[Vacancy, ...] = ()
 
 
 class Group(_Namespaced, msgspec.Struct, gc=False):

@@ -24,7 +24,8 @@ class Demand(NamedTuple):
 
     `counts` has the number of its pending Pods of each shape. With a `topology_key`, the nodes must be in one
     topology domain of that label. `is_admitted` gives the entities that Kueue has admitted lines of their
-    own, since they may reserve nodes before older entities do.
+    own, since they may reserve nodes before older entities do. `is_returning` does so for the Pods that go
+    before older ones in their namespace, so that each line is in the order of age.
     """
 
     counts: tuple[tuple[PodShape, int], ...]
@@ -33,6 +34,7 @@ class Demand(NamedTuple):
     scheduler: str
     topology_key: str | None = None
     is_admitted: bool = False
+    is_returning: bool = False
 
 
 class Refused:

@@ -214,6 +214,8 @@ class Reservations:
                     continue
                 backs_off = is_gang and returns and not job.pending and now < job.backoff_end + keep
                 keeps_turn = (backs_off or (is_gang and returns and job.waits)) and loss.pod.node not in held
+                if is_gang and not (returns or job.bound):  # after its hour, it keeps nothing
+                    continue
                 if loss.is_preempted:  # a gang that runs on has lost nothing that it needs
                     is_owed = keeps_turn and not job.bound
                 else:

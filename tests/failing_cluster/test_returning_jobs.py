@@ -2,6 +2,7 @@
 
 import pytest
 
+from failing_cluster.jobs import Job
 from failing_cluster.kubelets import Fault
 from failing_cluster.objects import DAY, HOUR, MINUTE
 from failing_cluster.test_situations import cluster_of  # noqa: F401
@@ -148,3 +149,79 @@ def test_a_rejected_preemptor_evicts_ever_more_seldom(cluster_of, size):  # noqa
     assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 3
     cluster.run(DAY)
     assert len(set(cluster.times_of(ev.PodEvicted))) <= 12
+
+
+def test_a_gang_that_always_crashes_keeps_nothing_however_long_the_timer_is(cluster_of):  # noqa: F811
+    cluster = cluster_of(2, hold_for_lost_member_us=20 * MINUTE)
+    cluster.submit("red/broken", 2, crashes_after=5 * SECOND)
+    small = cluster.submit("blue/small", gpus=1)
+    cluster.run(2 * HOUR)
+    assert runs(cluster, small)
+
+
+def test_a_gang_that_is_evicted_again_at_once_keeps_its_wait(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    train = cluster.submit("red/train", 2, work=9 * DAY, grace_s=5)
+    cluster.run(HOUR)
+    cluster.submit("blue/urgent", 2, priority=100, work=10 * HOUR)
+    cluster.run(10 * HOUR + 5 * MINUTE)
+    assert runs(cluster, train)
+    cluster.submit("blue/again", 2, priority=100)
+    cluster.run(5 * MINUTE)
+    assert cluster.objects.now - cluster.world.state.queue.entities["PodGroup/red/train"].timestamp > 9 * HOUR
+
+
+def test_an_evicted_gang_gets_its_hold_when_its_hour_ends(cluster_of):  # noqa: F811
+    cluster = cluster_of(2, hold_after_us=MINUTE, hold_factor_millionths=0)
+    cluster.submit("red/train", 2, grace_s=5)
+    cluster.run(HOUR)
+    cluster.submit("blue/urgent", priority=100)
+    cluster.run(2 * HOUR)
+    assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/train"]
+
+
+def test_a_refused_binding_does_not_end_the_return_of_a_gang(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    train = cluster.submit("red/train", 2)
+    cluster.kubelets.break_node("n2", Fault.DENIED)
+    cluster.run(HOUR)
+    cluster.kubelets.drain("n1")
+    crash(cluster, train)
+    small = cluster.submit("blue/small", gpus=1)
+    cluster.run(10 * MINUTE)
+    assert cluster.told(ev.NodeRefused)
+    assert not runs(cluster, small)
+
+
+def test_a_refused_binding_does_not_end_the_return_of_a_pod(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    cluster.submit("blue/short", work=HOUR)
+    lost = cluster.submit("red/lost")
+    cluster.kubelets.break_node("n2", Fault.DENIED)
+    cluster.submit("red/other")
+    cluster.run(30 * MINUTE)
+    cluster.kubelets.drain("n1")
+    cluster.run(HOUR)
+    assert cluster.nodes_of(lost) == ["n0"]
+
+
+def test_a_returning_pod_does_not_keep_an_older_one_from_its_hold(cluster_of):  # noqa: F811
+    cluster = cluster_of(2, hold_after_us=HOUR, hold_factor_millionths=0)
+    for key in ("blue/long", "red/young", "red/old"):
+        cluster.submit(key)
+    cluster.run(50 * MINUTE)
+    cluster.kubelets.drain("n1")
+    cluster.run(30 * MINUTE)
+    (holder,) = cluster.world.state.gpu.holds
+    assert holder.startswith("Pod/red/old")
+
+
+@pytest.mark.parametrize(("size", "grace_s"), [(2, 300), (3, 5)], ids=["slow to stop", "elastic"])
+def test_an_evicted_gang_keeps_its_nodes_although_it_has_pending_pods(cluster_of, size, grace_s):  # noqa: F811
+    cluster = cluster_of(2)
+    cluster.jobs.submit(Job("red", "train", size, 8, 2, 0, DAY, grace_s=grace_s))
+    cluster.run(HOUR)
+    cluster.submit("blue/urgent", priority=100)
+    small = cluster.submit("blue/small", gpus=1)
+    cluster.run(20 * MINUTE)
+    assert not runs(cluster, small)

@@ -376,7 +376,7 @@ class _Review:
         """The first later time at which a review may have another result without an event."""
         self._finish()
         times = [self._contenders.next_begin(), self._first_chance]
-        if self._outcomes:
+        if self._outcomes or self._kept:
             times += ends_of_kept_room(self._state, self._policy)
             times += self._state.gpu.setbacks.ends()
         for name, found in self._outcomes.items():

@@ -8,7 +8,8 @@ job is known to replace them. A node that has refused the gang is kept, and anot
 
 For a gang that returns (`state/gpu/jobs`), `holdForLostMember` counts from the end of the backoff of its
 controller. After that, and after an eviction, it keeps its old nodes while its Pods wait, until its return
-ends. Then it keeps none that another gang holds.
+ends; but then none that another gang holds, or held when they were lost. If it loses all its members after
+its return, it keeps nothing.
 """
 
 from collections import Counter
@@ -30,7 +31,7 @@ from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, record_of
 from ganger.domain.state.gpu.part import JobRecord, namespace_of
 from ganger.domain.state.gpu.services import replicas_of
-from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
+from ganger.domain.state.gpu.vacancies import followers_beside, held_by_others, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -94,12 +95,13 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
     entity = state.queue.entities.get(job.subject)
     has_pods = entity is not None and entity.gate is None
     closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
-    replaced, held = _replaced_at(job), _held_by_others(state, job)
+    replaced, held = _replaced_at(job), held_by_others(state, job.subject, job.priority)
     last_chance = end_of_return(job.record) if has_pods and replaced is not None else None
+    has_lost_its_place = job.root is None and end_of_return(job.record) is not None
     plan = _Plan(job, [], Counter(), [])
     for each in job.vacancies:
         assert each.since_us is not None
-        if each.is_preempted and replaced is None:
+        if replaced is None and (each.is_preempted or has_lost_its_place):
             continue
         node = each.node or ""
         node_is_usable = node not in closed and _can_take(state, node, each)
@@ -111,24 +113,12 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
         if until is None or now < until:
             plan.times.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
             is_certain = now < expires and not each.is_preempted
-            if node_is_usable and (
-                is_certain or (now < kept_until and node not in held and node not in refusing)
-            ):
+            is_left_to_it = not (each.was_held or node in held or node in refusing)
+            if node_is_usable and (is_certain or (now < kept_until and is_left_to_it)):
                 plan.shares.append(NodeReservation(node, each.shape, 1))
             if needs_another and (until is None or now < expires):
                 plan.elsewhere[each.shape] += 1
     return plan
-
-
-def _held_by_others(state: State, job: _Expecting) -> set[str]:
-    """The nodes that other gangs of at least its priority hold."""
-    holders = (state.queue.entities[name] for name in state.gpu.holds if name != job.subject)
-    return {
-        one.node
-        for each in holders
-        if each.priority >= job.priority
-        for one in state.gpu.holds[each.name].room
-    }
 
 
 def _refusing(state: State, job: _Expecting) -> list[str]:
@@ -242,7 +232,8 @@ def _elsewhere(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
     leave_out_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
-    held = _held_by_others(state, job) if job.root is None and job.record is not None else set()
+    is_returning = job.root is None and job.record is not None
+    held = held_by_others(state, job.subject, job.priority) if is_returning else set()
     leave_out(usage, (*_refusing(state, job), *(node for node in sorted(held) if node in state.nodes)))
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []

@@ -47,11 +47,8 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     """Call `reduce` for `payload`, and record what the event means to the policy."""
     part = state.gpu
     setbacks = part.setbacks
-    key = (
-        getattr(payload, KEY_OF_POD[type(payload)])
-        if state.read_objects and type(payload) in KEY_OF_POD
-        else None
-    )
+    field = "pod" if isinstance(payload, ev.PodBound) else KEY_OF_POD.get(type(payload))
+    key = getattr(payload, field) if field and state.read_objects else None
     before = None if key is None else jobs.before_event(state, key, payload)
     follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
     if follows_pods and type(payload) in KEY_OF_POD:
@@ -83,7 +80,8 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
 def _reorder_returning_pods(state: State, added: str | None, position: int, at: int) -> None:
     """Move the `added` Pod ahead if it returns, and those back whose hour is over. They keep their wait."""
     ahead, entities = state.gpu.ahead, state.queue.entities
-    ended = sorted(name for name, end in ahead.items() if end <= at or name not in entities)
+    has_left = {name for name in ahead if name not in entities and not jobs.is_being_bound(state, name)}
+    ended = sorted(name for name, end in ahead.items() if end <= at or name in has_left)
     for name in ended:
         del ahead[name]
     for name in (*ended, *({f"Pod/{added}"} & ahead.keys())):

@@ -5,6 +5,7 @@ owner that wants Pods. So each run of a CronJob is a new job, and a suspension e
 
 A job that loses a Pod *returns* for an hour: its new Pods keep its wait and its place. Only a proper run
 earns another hour, or pays for an eviction. So a job that always crashes gets one hour, and its pauses grow.
+A job that is evicted keeps its wait in any case, since that idles no node.
 """
 
 from collections import Counter
@@ -75,7 +76,7 @@ class PodBefore(NamedTuple):
 def before_event(state: State, key: str, payload: ev.Payload) -> PodBefore | None:
     if (pod := state.pods.get(key)) is None:
         return None
-    entity = state.entity_of(pod) if isinstance(payload, ev.PodAssumed | ev.PodBound) else None
+    entity = state.entity_of(pod) if type(payload) in (ev.PodAssumed, ev.PodBound) else None
     root = None if entity is None or entity.is_pod else state.group_of(entity.name)
     since = None if entity is None or (root is not None and state.has_minimum(root)) else entity.timestamp
     return PodBefore(pod, job_of(state, pod), pod.node, _is_active(state, pod), since)
@@ -83,25 +84,38 @@ def before_event(state: State, key: str, payload: ev.Payload) -> PodBefore | Non
 
 def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Payload, at: int) -> None:
     """Update the record of the job of the Pod `key`, to which `payload` has just been applied."""
-    pod = state.pods.get(key)
+    pod, jobs = state.pods.get(key), state.gpu.jobs
     if before is None:
         if pod is not None and pod.group is None and pod.node is None:
             _single_pod_added(state, pod, at)
-    elif before.waiting_since is not None:
-        _started(state, before, at - before.waiting_since, at)
-    elif (record := state.gpu.jobs.get(before.job)) is not None:
-        if isinstance(payload, ev.PodEvicted) and payload.released:
-            state.gpu.jobs[before.job] = replace(record, lost_us=None, is_released=True)
-        elif isinstance(payload, ev.BindingFailed) and not _keeps_minimum(state, before.job):
-            state.gpu.jobs[before.job] = replace(record, whole_us=None)
+        return
+    if before.waiting_since is not None and (record := _record_or_new(state, before)) is not None:
+        jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
+    if (record := jobs.get(before.job)) is not None:
+        if isinstance(payload, ev.PodBound) and record.starting_wait_us is not None:  # or BindingCompleted
+            if has_started(state, state.entity_name(before.pod)):
+                jobs[before.job] = _started(state, record, before.pod, at)
+        elif isinstance(payload, ev.PodEvicted) and payload.released:
+            jobs[before.job] = replace(record, lost_us=None, is_released=True)
         elif isinstance(payload, ev.PodUpdated) and payload.spared:
             lacking, failures = max(record.lacking - 1, 0), max(record.failures - 1, 0)
             whole_us = before.pod.started_us if _keeps_minimum(state, before.job) else None
-            state.gpu.jobs[before.job] = replace(
-                record, lacking=lacking, failures=failures, whole_us=whole_us
-            )
-    if before is not None and before.is_active and not (pod is not None and _is_active(state, pod)):
+            jobs[before.job] = replace(record, lacking=lacking, failures=failures, whole_us=whole_us)
+    if before.is_active and not (pod is not None and _is_active(state, pod)):
         _pod_ended(state, before, pod or before.pod, at)
+
+
+def has_started(state: State, name: str) -> bool:
+    """Whether the entity `name`, of which a Pod has just been bound, has its minimum for certain."""
+    root = state.group_of(name)
+    return root is None or (state.has_minimum(root) and not is_being_bound(state, name))
+
+
+def is_being_bound(state: State, name: str) -> bool:
+    kind, _, key = name.partition("/")
+    leaves = () if kind == "Pod" else state.leaves_of(kind, key)
+    bound = (pod for leaf in leaves for pod in reversed(state.members_of(leaf).bound))
+    return bool(state.assumed) and any(pod in state.assumed for pod in (bound if leaves else [key]))
 
 
 def _is_active(state: State, pod: Pod) -> bool:
@@ -124,20 +138,17 @@ def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
     )
 
 
-def _started(state: State, before: PodBefore, waited_us: int, at: int) -> None:
-    if (record := _record_or_new(state, before)) is None:
-        return
-    pause = state.gpu.setbacks.preemptions.get(state.entity_name(before.pod))
-    unpaid = pause or record.pause or record.unpaid
-    lacking = record.lacking if before.pod.group is None else 0
-    state.gpu.jobs[before.job] = replace(
-        record,
-        waited_us=max(waited_us, 0),
+def _started(state: State, record: JobRecord, pod: Pod, at: int) -> JobRecord:
+    pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
+    return JobRecord(
+        record.owner,
+        record.revision,
+        waited_us=record.starting_wait_us or 0,
         whole_us=at,
-        lacking=lacking,
-        pause=None,
-        unpaid=unpaid,
-        is_released=False,
+        lost_us=record.lost_us,
+        lacking=record.lacking if pod.group is None else 0,
+        failures=record.failures,
+        unpaid=pause or record.pause or record.unpaid,
     )
 
 
@@ -164,6 +175,8 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
+        if pod.group is not None and pod.disruption is not None:
+            record = replace(record, is_disrupted=True)
     jobs[before.job] = record
 
 
@@ -188,8 +201,9 @@ def kept_wait(state: State, entity: Entity, newest: Pod, at: int) -> int:
     """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
     if (record := record_of(state, newest)) is None:
         return 0
-    returns = entity.name in state.gpu.ahead if entity.is_pod else record.lacking and is_returning(record, at)
-    return record.waited_us if returns else 0
+    if entity.is_pod:
+        return record.waited_us if entity.name in state.gpu.ahead else 0
+    return record.waited_us if record.lacking and (record.is_disrupted or is_returning(record, at)) else 0
 
 
 def goes_first_in_namespace(state: State, entity: Entity) -> bool:

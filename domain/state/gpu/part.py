@@ -196,6 +196,8 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     revision: str = ""
     waited_us: int = 0
     """How long it had waited when it last started."""
+    starting_wait_us: int | None = None
+    """The same for a start whose bindings are not confirmed yet."""
     whole_us: int | None = None
     """Since when a gang has had its minimum; None while it lacks it."""
     lost_us: int | None = None
@@ -204,6 +206,8 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """How many Pods it has lost since it last started; of single Pods, how many are not replaced yet."""
     failures: int = 0
     """How many Pods have failed since one has succeeded, which gives the Job controller's backoff."""
+    is_disrupted: bool = False
+    """Whether a Pod was evicted since it last started. Then it keeps its wait beyond its hour."""
     is_released: bool = False
     unpaid: Pause | None = None
     """Its evictions and pauses, while it has nodes but has had no proper run."""

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu.jobs import job_of_entity
+from ganger.domain.state.gpu.jobs import has_started, is_being_bound, job_of_entity
 from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -82,8 +82,7 @@ def pod_came(state: State, pod: Pod, node: str) -> None:
 
 def pod_bound(state: State, pod: Pod) -> None:
     """The evictions for a gang have paid once it has its minimum, also if further members still wait."""
-    root = state.group_of(name := state.entity_name(pod))
-    if root is None or (state.has_minimum(root) and not _is_being_bound(state, name)):
+    if has_started(state, name := state.entity_name(pod)):
         state.gpu.setbacks.preemptions.pop(name, None)
 
 
@@ -92,12 +91,5 @@ def drop_ended_pauses(state: State) -> None:
     setbacks = state.gpu.setbacks
     for pauses in (setbacks.preemptions, setbacks.holds):
         for name in [name for name in pauses if name not in state.queue.entities]:
-            if not _is_being_bound(state, name):
+            if not is_being_bound(state, name):
                 del pauses[name]
-
-
-def _is_being_bound(state: State, name: str) -> bool:
-    kind, _, key = name.partition("/")
-    leaves = () if kind == "Pod" else state.leaves_of(kind, key)
-    bound = (pod for leaf in leaves for pod in reversed(state.members_of(leaf).bound))
-    return bool(state.assumed) and any(pod in state.assumed for pod in (bound if leaves else [key]))

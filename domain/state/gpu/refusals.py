@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import was_refused, write_failed_binding
 from ganger.domain.state.gpu import closures
-from ganger.domain.state.gpu.jobs import job_of, job_of_entity
+from ganger.domain.state.gpu.jobs import job_of, job_of_entity, kept_wait
 from ganger.domain.state.gpu.part import LONGEST_BACKOFF_US, Refusal, namespace_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
@@ -66,7 +66,8 @@ def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position
     """The job waits a second longer after each refusal on that node; on any node, if it is at fault."""
     is_at_fault = len(refusals) > _NODES_AT_FAULT
     if entity.verdict is LastOutcome.ERROR and not is_at_fault:  # the failed binding has reset its wait
-        entity.timestamp = min(entity.timestamp, max(pod.created_us for pod in state.pending_of(entity)))
+        newest = max(state.pending_of(entity), key=lambda pod: pod.created_us)
+        entity.timestamp = min(entity.timestamp, newest.created_us - kept_wait(state, entity, newest, at))
     times = sum(each.times for each in refusals) if is_at_fault else refusals[-1].times
     entity.verdict, entity.changed = LastOutcome.ERROR, position
     backoff = min(max(times - 1, 0 if entity.is_short else 1) * SECOND, LONGEST_BACKOFF_US)

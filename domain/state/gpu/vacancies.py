@@ -63,28 +63,13 @@ def _reduce_for_gangs(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
     # 1. Find the member that the event is about, and its group. An event about a group can change a minimum.
-    match payload:
-        case ev.PodAdded(group=str(group), key=key) | ev.PodUpdated(group=str(group), key=key):
-            pass
-        case ev.PodDeleted(group=str(group), key=key):
-            pass
-        case ev.PodBound(group=str(group), pod=key) | ev.PodAssumed(group=str(group), pod=key):
-            pass
-        case ev.PodPlaced(group=str(group), pod=key) | ev.BindingFailed(group=str(group), pod=key):
-            pass
-        case ev.PodUpdated(key=key) | ev.PodDeleted(key=key) if group := _group_awaiting_end_of(state, key):
-            pass
-        case ev.PodStuck(pod=key) if group := payload.group or _group_awaiting_end_of(state, key):
-            pass
-        case _:
-            reduce(state, payload, position, at)
-            if isinstance(payload, _GROUP_EVENTS):
-                for name in (
-                    *state.gpu.vacancies,
-                    state.forest.entity_name(payload.key, ev.kind_of(payload)),
-                ):
-                    _store_vacancies(state, name, at)
-            return
+    group, key = _member_in(state, payload)
+    if not group:
+        reduce(state, payload, position, at)
+        if isinstance(payload, _GROUP_EVENTS):
+            for name in (*state.gpu.vacancies, state.forest.entity_name(payload.key, ev.kind_of(payload))):
+                _store_vacancies(state, name, at)
+        return
     # 2. Apply the event, and look at the member before and after it.
     was = _on_node(state, state.pods.get(key))
     reduce(state, payload, position, at)
@@ -102,17 +87,39 @@ def _reduce_for_gangs(
         assert was is not None
         found = _after_leaving(state, found, group, pod or was.pod, was, at)
     elif was is None:
+        if isinstance(payload, ev.PodAssumed):
+            found = replace(found, before_binding=found.before_binding or found.expected)
         found = _after_joining(state, found, group, now, at)
-    elif now.is_leaving and not was.is_leaving and not _is_victim(now.pod):
-        # Its successor can be bound before it has ended.
-        found = replace(
-            found, expected=(*found.expected, vacancy_of(state, now.pod, now.shape, now.node, None))
-        )
-    elif not isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
+    elif now.is_leaving and not was.is_leaving:  # its successor can be bound before it has ended
+        vacancy = vacancy_of(state, now.pod, now.shape, now.node, None)
+        if vacancy.is_preempted and not will_replace(state.read_objects, vacancy):
+            return
+        found = replace(found, expected=(*found.expected, vacancy))
+    elif was.is_leaving and not now.is_leaving:  # its eviction was called off
+        found = replace(found, expected=tuple(each for each in found.expected if each.pod != key))
+    elif isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
+        found = replace(found, before_binding=())
+    else:
         return
     if now is None and not state.members_of(group).bound:
         _drop_expired(state, at)
     _store_vacancies(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
+
+
+def _member_in(state: State, payload: ev.Payload) -> tuple[str | None, str]:
+    """The keys of the group and of the Pod that `payload` is about. Other events have no group."""
+    match payload:
+        case ev.PodAdded():
+            return payload.group, payload.key
+        case ev.PodUpdated() | ev.PodDeleted():
+            return payload.group or _group_awaiting_end_of(state, payload.key), payload.key
+        case ev.PodStuck():
+            return payload.group or _group_awaiting_end_of(state, payload.pod), payload.pod
+        case ev.PodBound() | ev.PodAssumed() | ev.PodPlaced() | ev.BindingFailed():
+            return payload.group, payload.pod
+        case ev.PodEvicted(released=False):
+            return payload.group, payload.pod
+    return None, ""
 
 
 def _drop_expired(state: State, at: int) -> None:
@@ -182,7 +189,17 @@ def vacancy_of(state: State, member: Pod, shape: PodShape, node: str, since: int
     shape, owner = _without_pod_rules(shape), owner_of(state.read_objects, member)
     controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
-    return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member), owner)
+    was_held = node in held_by_others(state, state.entity_name(member), priority)
+    return Vacancy(
+        group, member.key, node, shape, since, controller, priority, _is_victim(member), owner, was_held
+    )
+
+
+def held_by_others(state: State, gang: str, priority: int) -> set[str]:
+    """The nodes that other entities of at least `priority` hold."""
+    holders = (state.queue.entities.get(name) for name in state.gpu.holds if name != gang)
+    names = (each.name for each in holders if each is not None and each.priority >= priority)
+    return {room.node for name in names for room in state.gpu.holds[name].room}
 
 
 def _without_pod_rules(shape: PodShape) -> PodShape:
@@ -190,10 +207,10 @@ def _without_pod_rules(shape: PodShape) -> PodShape:
 
 
 def _after_failed_binding(state: State, name: str, found: Vacancies, was: _BoundMember, at: int) -> Vacancies:
-    """`found` after a member is pending again. If no member has been bound, the gang has lost nothing."""
+    """`found` after a member is pending again. If no member has been bound, the gang has lost no more."""
     root = state.group_of(name)
     if root is None or not state.has_bound(root):
-        return _NO_VACANCIES
+        return Vacancies(found.before_binding)
     # A repeated refusal keeps the capacity no longer than the first.
     since = at if found.short_us is None else found.short_us
     return replace(found, expected=(*found.expected, vacancy_of(state, was.pod, was.shape, was.node, since)))
@@ -203,27 +220,23 @@ def _after_leaving(
     state: State, found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
 ) -> Vacancies:
     """`found` after `pod` has ended, is gone or is stuck."""
-    if any(each.pod == pod.key and each.since_us is None for each in found.expected):
-        expected = (  # its vacancy was recorded when its deletion began, and gets its time now
-            replace(each, since_us=at, is_preempted=_is_victim(pod))
-            if each.pod == pod.key and each.since_us is None
-            else each
+    if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
+        own = [each for each in found.expected if each.pod == pod.key and each.since_us is None]
+        if own and own[0].is_preempted and _has_running_member(state, group):  # the gang goes on without it
+            return replace(found, expected=tuple(each for each in found.expected if each not in own))
+        expected = (
+            replace(each, since_us=at, is_preempted=_is_victim(pod)) if each in own else each
             for each in found.expected
         )
         return replace(found, expected=tuple(expected))
-    if was.is_leaving and not (_is_victim(pod) and _is_evicted_entirely(state, group, pod)):
-        return found
     if pod.phase == "Succeeded":
         return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) + Counter([group])))
     return replace(found, expected=(*found.expected, vacancy_of(state, pod, was.shape, was.node, at)))
 
 
-def _is_evicted_entirely(state: State, group: str, victim: Pod) -> bool:
-    """Whether the gang of `victim` returns to its nodes: no member runs on, and it has not been released."""
-    root, record = state.group_of(name := state.forest.entity_name(group)), state.gpu.jobs.get(name)
-    bound = () if root is None else state.bound_below(root.kind, root.key)
-    is_returning = record is not None and not record.is_released
-    return is_returning and victim.key not in state.gpu.setbacks.stuck and all(pod.deletion for pod in bound)
+def _has_running_member(state: State, group: str) -> bool:
+    root = state.group_of(state.forest.entity_name(group))
+    return root is not None and not all(pod.deletion for pod in state.bound_below(root.kind, root.key))
 
 
 def _after_joining(state: State, found: Vacancies, group: str, member: _BoundMember, at: int) -> Vacancies:

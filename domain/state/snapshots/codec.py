@@ -27,7 +27,7 @@ from ganger.domain.state.stored_manifests import Specs
 FORMAT = 18
 """The version of the encoded form. Snapshots with another version are not used."""
 
-LAYOUT_DIGEST = "46a9b20a73c9e332"
+LAYOUT_DIGEST = "6c5e20f83b6fe400"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
