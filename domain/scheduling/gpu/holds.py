@@ -175,8 +175,10 @@ def why_no_hold(state: State, entity: Entity, now: int, like: Entity | None = No
         is_paused = entity.name in state.gpu.setbacks.holds
         return NoHold(NoHoldReason.PASSED if is_paused else NoHoldReason.TOO_YOUNG, begin)
     found = review.outcome_for(entity, like or entity)
-    if isinstance(found, HoldChoice):
-        return None
+    if isinstance(found, HoldChoice):  # the pause of an equal gang before it is its pause, too
+        demand = state.queue.refused.demand_of(entity.name)
+        pause = demand and state.gpu.setbacks.holds.get(state.queue.refused.lines[demand][0][1])
+        return NoHold(NoHoldReason.PASSED, pause.until_us) if pause and now < pause.until_us else None
     if found.expected_end_us is None:
         return found
     return found._replace(

@@ -17,6 +17,7 @@ from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.gpu.jobs import job_of_entity
 from ganger.domain.state.objects import Condition, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import creation_refusal
@@ -172,6 +173,8 @@ def _as_queued(case: Case, entity: Entity) -> Hashable:
     if entity.verdict is not LastOutcome.REJECTED or entity.is_short or refusals_of(state, entity):
         return None
     if any(name in each for each in (state.gpu.setbacks.preemptions, state.gpu.holds, state.gpu.vacancies)):
+        return None
+    if job_of_entity(state, entity) in state.gpu.jobs:
         return None
     if any(name in each.entities for each in reservations(state, case.now)):
         return None

@@ -36,6 +36,10 @@ def prolong_setbacks(state: State, now: int, end: int) -> None:
         setbacks.device_errors[node] = replace(errors, until_us=prolonged(errors.until_us))
     for name, pause in setbacks.preemptions.items():
         setbacks.preemptions[name] = replace(pause, until_us=prolonged(pause.until_us))
+    for job, record in state.gpu.jobs.items():
+        if record.pause is not None:
+            longer = replace(record.pause, until_us=prolonged(record.pause.until_us))
+            state.gpu.jobs[job] = replace(record, pause=longer)
 
 
 def relies_on_healing(before: State, after: State, entity: Entity, happened: Iterable[Payload]) -> bool:

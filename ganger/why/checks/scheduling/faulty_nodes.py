@@ -3,6 +3,8 @@
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from ganger.domain.describing.avoided_nodes import what_refused, why_avoided
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.commands import kubectl, kubectl_on
@@ -83,6 +85,7 @@ def _without_refusals(state: State) -> State:
     other = state.fork()
     setbacks = other.gpu.setbacks
     setbacks.refusals, setbacks.device_errors, setbacks.preemptions = {}, {}, {}
+    other.gpu.jobs = {job: replace(record, pause=None) for job, record in other.gpu.jobs.items()}
     return other
 
 

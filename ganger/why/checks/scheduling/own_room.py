@@ -205,7 +205,8 @@ def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
         waited = duration(case.now - entity.timestamp)
         yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
     elif found.reason is NoHoldReason.PASSED:
-        yield ("jobs of a higher priority kept taking the nodes that it had reserved",)
+        holder = "it" if entity.name in case.state.gpu.setbacks.holds else "an equal gang"
+        yield (f"jobs of a higher priority kept taking the nodes that {holder} had reserved",)
     elif found.reason is NoHoldReason.NEVER_FITS:
         if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
             yield ("it would not fit if the other jobs ended",)
