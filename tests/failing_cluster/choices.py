@@ -53,11 +53,15 @@ class ChoiceJudge:
             for key, nodes in unmoved
             for node in nodes.elements()
         ]
+        owed = [
+            each
+            for each in self._owed
+            if each.job.key not in started
+            and not (each.rule is Rule.OLD_NODE and each.node in self._reservations.newly_held)
+        ]
         for key, pods in started.items():
             job = self._jobs.by_key[key]
-            self._judge_reserved(
-                job, pods, [each for each in self._owed if each.job.key not in started], shares
-            )
+            self._judge_reserved(job, pods, owed, shares)
             self._judge_reserved(job, pods, held, shares)
             if not turn.refused:  # else capacity was taken for a moment, which no object shows
                 self._judge_nodes(job, pods, shares)
@@ -127,7 +131,7 @@ class ChoiceJudge:
             return None
         if returns and len(other.pending) == other.size - len(other.bound):
             return "has lost a Pod"
-        is_equal = _gpus_to_start(other) == _gpus_to_start(job) and other.waits_whole
+        is_equal = other.demand == job.demand and other.waits_whole
         return (
             "has waited longer" if is_equal and self._jobs.least_wait(other) > job.most_wait + SLACK else None
         )
@@ -176,7 +180,3 @@ class ChoiceJudge:
             )
             units[pod.job if is_whole else pod.key].append(pod)
         return list(units.values())
-
-
-def _gpus_to_start(job: JobRecord) -> int:
-    return job.gpus * (len(job.pending) if job.is_gang else 1)

@@ -24,6 +24,8 @@ class Loss:
     at: int
     is_preempted: bool
     ended_at: int | None = None
+    was_held: bool = False
+    """Whether another job held its node while it was being lost."""
     may_be_replaced: bool = False
     """Whether a later Pod was bound to another node. No object tells which Pod it replaces."""
 
@@ -41,6 +43,8 @@ class JobRecord:
     bindings: int = 0
     losses: list[Loss] = field(default_factory=list)
     whole_since: int | None = None
+    was_evicted: bool = False
+    """Whether a gang has lost a Pod to an eviction or with its node since it last started."""
     earliest_return_end: int | None = None
     latest_return_end: int | None = None
     """The end of the hour in which the job keeps its place."""
@@ -70,6 +74,11 @@ class JobRecord:
     def needed(self) -> int:
         """How many Pods must fit for the next binding."""
         return max(self.sample.minimum - len(self.bound), 1)
+
+    @property
+    def demand(self) -> tuple[int, int, int]:
+        """The priority, the GPUs of a Pod, and the number of Pods that are tried together."""
+        return self.priority, self.gpus, len(self.pending) if self.is_gang else 1
 
     @property
     def waits(self) -> bool:
@@ -142,14 +151,17 @@ class JobRecords:
                 _replace_lost_pod(job, pod.node)
         for key, pod in were_bound.items():
             self._note_loss(job, Loss(pod, now, key in pods and pods[key].is_preempted))
+            job.was_evicted |= job.is_gang and not (key in pods and pods[key].has_ended)
         for loss in job.losses:
             pod = pods.get(loss.pod.key)
             if loss.ended_at is None and (pod is None or pod.has_ended or self.is_stuck(pod)):
                 loss.ended_at = now
-        if any(pod.key not in were_pending for pod in job.pending):  # new Pods keep the wait only for an hour
+        # New Pods keep the wait only for an hour, unless the gang was evicted.
+        if any(pod.key not in were_pending for pod in job.pending) and not job.was_evicted:
             job.least_wait *= job.is_returning(now)
             job.most_wait *= job.may_be_returning(now) or bool(were_pending or job.bound)
         is_whole = len(job.bound) >= job.sample.minimum
+        job.was_evicted &= not is_whole or job.whole_since is not None
         job.whole_since = (job.whole_since or now) if is_whole else None
         if len(job.bound) >= job.size:
             job.losses.clear()

@@ -27,6 +27,8 @@ _PASSES_BEFORE_PAUSE = 3
 class Rule(enum.Enum):
     HOLD = enum.auto()
     LOST_POD = enum.auto()
+    OLD_NODE = enum.auto()
+    """As LOST_POD, but it yields to a hold."""
     NOMINATION = enum.auto()
 
 
@@ -78,7 +80,10 @@ class Reservations:
         """By job: the end of the pause of its hold."""
         self.unmoved: dict[str, Counter[str]] = {}
         """By job: the nodes that it has held during all events of the last `read`."""
+        self.newly_held: set[str] = set()
+        """The nodes of all holds that began or moved in these events."""
         self._read = 0
+        self._held: set[tuple[str, str]] = set()
         self._nominated_until: dict[str, int] = {}
         self._passes: dict[str, int] = {}
         self._last_turns: dict[str, int] = {}
@@ -89,6 +94,7 @@ class Reservations:
         """Follow the holds and nominations in the new events of `log`."""
         objects, holder_of = self._objects, {hold.entity: key for key, hold in self.holds.items()}
         self.unmoved = {key: Counter(hold.nodes) for key, hold in self.holds.items()}
+        self.newly_held = set()
         for event in log[self._read :]:
             match fact := event.payload:
                 case ev.NodesHeld(room=()) if fact.entity in holder_of:
@@ -97,6 +103,7 @@ class Reservations:
                     if pod.job not in self.holds:
                         self._passes[pod.job] = 0
                     nodes = tuple(each.node for each in fact.room for _ in range(each.pods))
+                    self.newly_held.update(nodes)
                     self.holds[pod.job], holder_of[fact.entity] = Hold(fact.entity, pod.key, nodes), pod.job
                 case ev.HoldPaused() if (
                     self._passes.get(holder_of.get(fact.entity), 0) >= _PASSES_BEFORE_PAUSE
@@ -128,6 +135,13 @@ class Reservations:
         pending = {pod.key: job for job in self._jobs for pod in job.pending}
         self.holds = {key: hold for key, hold in self.holds.items() if hold.sample in pending}
         self.nominations = {key: node for key, node in self.nominations.items() if key in pending}
+        held = {(key, node) for key, hold in self.holds.items() for node in hold.nodes}
+        for job in self._jobs:
+            for loss in (each for each in job.losses if each.ended_at in (None, self._objects.now)):
+                loss.was_held |= any(
+                    key != job.key and node == loss.pod.node for key, node in held | self._held
+                )
+        self._held = held
         waiting = {job.namespace for job in self._jobs if job.waits}
         self._certain_turns = {name: at for name, at in self._certain_turns.items() if name in waiting}
         # A preemptor keeps its nodes while Pods terminate there, and then for its first pauses.
@@ -189,7 +203,7 @@ class Reservations:
         last = max(each.ended_at or 0 for each in job.losses)
         if job.is_gang and loss.ended_at <= return_end:
             return max(last + backoff_after(max(job.failed, job.lost)) + keep, return_end) + SLACK
-        return loss.ended_at + keep + SLACK
+        return 0 if job.is_gang and return_end and not job.bound else loss.ended_at + keep + SLACK
 
     def _is_intact(self, job: JobRecord, loss: Loss) -> bool:
         """Return whether the node of `loss` can take the replacement."""
@@ -213,15 +227,15 @@ class Reservations:
                 if loss.ended_at is None or loss.may_be_replaced or not self._is_intact(job, loss):
                     continue
                 backs_off = is_gang and returns and not job.pending and now < job.backoff_end + keep
-                keeps_turn = (backs_off or (is_gang and returns and job.waits)) and loss.pod.node not in held
+                keeps_turn = (backs_off or (is_gang and returns and job.waits)) and not (
+                    loss.was_held or loss.pod.node in held
+                )
                 if is_gang and not (returns or job.bound):  # after its hour, it keeps nothing
                     continue
-                if loss.is_preempted:  # a gang that runs on has lost nothing that it needs
-                    is_owed = keeps_turn and not job.bound
-                else:
-                    is_owed = keeps_turn or backs_off or now < loss.ended_at + keep
-                if is_owed:
+                if not loss.is_preempted and (backs_off or now < loss.ended_at + keep):
                     yield Share(job, loss.pod.node, Rule.LOST_POD)
+                elif keeps_turn and not (loss.is_preempted and job.bound):  # else it has lost only spare Pods
+                    yield Share(job, loss.pod.node, Rule.OLD_NODE)
 
     # Holds
 
@@ -248,7 +262,7 @@ class Reservations:
     def must_hold(self, job: JobRecord, shares: Sequence[Share]) -> bool:
         """Return whether `job` has earned a hold for certain, beside the `shares` of other jobs."""
         after, wait = self._policy.hold_after_us, self._jobs.least_wait(job) - SLACK
-        if after is None or wait < after or self._objects.now < self.paused_until.get(job.key, 0):
+        if after is None or wait < after or self._is_paused(job):
             return False
         free = self.free_gpus(self._refusals.good_nodes(job), lambda pod: pod.priority >= job.priority)
         taken = [each for each in shares if each.rule is not Rule.HOLD]
@@ -259,6 +273,11 @@ class Reservations:
             length for node, gpus in free.items() for length in self._times_until_free(job, node, gpus, 1)
         )[job.needed - 1 - places({}, job, taken) :]
         return bool(lengths) and self._policy.hold_factor * lengths[0] <= wait
+
+    def _is_paused(self, job: JobRecord) -> bool:
+        """Return whether the hold of `job` pauses, or that of an equal job."""
+        paused = (each for each in self._jobs if self._objects.now < self.paused_until.get(each.key, 0))
+        return any(each.demand == job.demand for each in paused)
 
     def _times_until_free(self, job: JobRecord, node: str, free: int, margin: int) -> list[int]:
         """Return after how long `node` is expected to have each further place for a Pod of `job`.
