@@ -44,6 +44,11 @@ class ChoiceJudge:
         if not (turn.bound or turn.victims):
             return
         new = [each for each in self._reservations.shares() if each not in self._before]
+        for job in self._jobs:  # a nomination of this turn has no record of its victims yet
+            nominated = (
+                Share(job, node, Rule.NOMINATION) for node in self._reservations.nominated_nodes(job)
+            )
+            new += [each for each in nominated if each not in self._before and each not in new]
         shares, started = [*self._before, *new], defaultdict(list)
         for pod in turn.bound:
             started[pod.job].append(pod)

@@ -75,6 +75,10 @@ class SafetyJudge:
     def forget_evictions(self) -> None:
         """Forget the evictions that a long run has paid for, and those whose victim does not stop."""
         objects = self._objects
+        for job, body in objects.owners():
+            if body["spec"].get("suspend"):  # then it begins as a new job
+                self._unpaid.pop(job, None)
+                self._refused.discard(job)
         for job in list(self.evictions_since_run):
             active = [pod for pod in objects.by_job().get(job, ()) if pod.is_active]
             runs = [objects.now - pod.started for pod in active if pod.started is not None]
