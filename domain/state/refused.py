@@ -24,8 +24,8 @@ class Demand(NamedTuple):
 
     `counts` has the number of its pending Pods of each shape. With a `topology_key`, the nodes must be in one
     topology domain of that label. `is_admitted` gives the entities that Kueue has admitted lines of their
-    own, since they may reserve nodes before older entities do. `is_returning` does so for the Pods that go
-    before older ones in their namespace, so that each line is in the order of age.
+    own, since they may reserve nodes before older entities do. `is_returning` does so for the jobs that have
+    lost Pods. They go before older ones or need no hold, so they cannot stand for the rest of a line.
     """
 
     counts: tuple[tuple[PodShape, int], ...]

@@ -56,7 +56,7 @@ class Evictor:
             self._victims.pop(name).requests.cancel()
         if not pods:
             self.close()
-            return ()
+            return list(_idle_nominations(state))
         self._victims |= {
             name: _Victim(turn_context, pod) for name, pod in pods.items() if name not in self._victims
         }
@@ -74,7 +74,7 @@ class Evictor:
                 del self._victims[name]
                 facts.append(PodUpdated(key=pod.key, group=pod.group, node=pod.bound_to, spared=True))
         refused -= {victim.preemptor for victim in self._victims.values()}
-        return [*facts, *self._call_off(state, refused)]
+        return [*facts, *self._call_off(state, refused), *_idle_nominations(state)]
 
     def _call_off(self, state: State, preemptors: set[str]) -> Iterator[Payload]:
         """End the nominations of `preemptors`, whose dry runs were refused and whose victims are spared."""
@@ -103,6 +103,16 @@ class Evictor:
                 dry_run = self._dry_runs[name] = before.get(name) or _DryRun(turn_context, pod, entity)
                 can_bind[entity] = dry_run.turn(turn_context) and can_bind.get(entity, True)
         return can_bind
+
+
+def _idle_nominations(state: State) -> Iterator[Payload]:
+    """Under the policy `gpu`, a gang that cannot be tried loses its nominations when its victims end."""
+    for pod in map(state.pods.__getitem__, state.nominated if state.policy is not None else ()):
+        entity = state.entity_of(pod)
+        if entity is None or entity.gate is None or pod.spec.scheduler not in state.schedules:
+            continue
+        if all(state.pods[key].node != pod.nominated for key in state.gpu.terminating):
+            yield PodNominated(pod=pod.key, uid=pod.uid, group=pod.group, node=None)
 
 
 class _DryRun:

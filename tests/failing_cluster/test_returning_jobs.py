@@ -225,3 +225,70 @@ def test_an_evicted_gang_keeps_its_nodes_although_it_has_pending_pods(cluster_of
     small = cluster.submit("blue/small", gpus=1)
     cluster.run(20 * MINUTE)
     assert not runs(cluster, small)
+
+
+def test_a_gang_keeps_its_old_node_while_its_bindings_to_others_may_fail(cluster_of):  # noqa: F811
+    cluster = cluster_of(4)
+    first, train = cluster.submit("green/first", 2), cluster.submit("red/train", 2)
+    cluster.run(HOUR)
+    cluster.kubelets.break_node("n1", Fault.DENIED)
+    cluster.kubelets.drain("n2")
+    cluster.jobs.fail(cluster.jobs.working(train))
+    cluster.jobs.suspend(first)
+    others = [cluster.submit(key) for key in ("blue/a", "blue/b")]
+    cluster.run(10 * MINUTE)
+    assert "n3" not in [node for each in others for node in cluster.nodes_of(each)]
+
+
+def test_a_gang_that_is_bound_only_in_part_keeps_its_wait(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    cluster.submit("blue/first", 2, work=5 * HOUR)
+    cluster.submit("red/train", 2, patience=MINUTE)
+    cluster.kubelets.break_node("n1", Fault.DENIED_LATE)
+    cluster.run(5 * HOUR + 5 * MINUTE)
+    assert cluster.objects.now - cluster.world.state.queue.entities["PodGroup/red/train"].timestamp > 4 * HOUR
+
+
+def test_a_returning_gang_does_not_keep_an_equal_one_from_its_hold(cluster_of):  # noqa: F811
+    cluster = cluster_of(4, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
+    cluster.submit("red/train", 2, grace_s=5)
+    cluster.submit("green/top", 2, priority=1)
+    cluster.run(HOUR)
+    cluster.submit("green/urgent", priority=1)
+    cluster.run(MINUTE)
+    cluster.submit("red/twin", 2)
+    cluster.run(30 * MINUTE)
+    assert list(cluster.world.state.gpu.holds) == ["PodGroup/red/twin"]
+
+
+def test_a_crashing_gang_evicts_ever_more_seldom_for_members_above_its_minimum(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    cluster.submit("green/top", gpus=4, priority=1000)
+    cluster.submit("blue/low", grace_s=5, backs_off=False)
+    cluster.jobs.submit(Job("red", "broken", 2, 4, 1, 100, DAY, crashes_after=20 * SECOND))
+    cluster.run(4 * HOUR)
+    assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 9
+
+
+def test_a_refusing_node_does_not_end_the_pauses_of_a_crashing_preemptor(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    cluster.kubelets.break_node("n2", Fault.DENIED_LATE)
+    for number in range(40):
+        cluster.submit(f"blue/low-{number}", grace_s=5)
+    cluster.submit("red/broken", 2, priority=100, crashes_after=20 * SECOND)
+    cluster.run(3 * HOUR)
+    assert 1 <= len(set(cluster.times_of(ev.PodEvicted))) <= 9
+
+
+def test_a_gang_that_lacks_pods_loses_its_nominations(cluster_of):  # noqa: F811
+    cluster = cluster_of(3, hold_for_lost_member_us=None)
+    train = cluster.submit("red/train", 2, priority=100, replaces_terminating=False)
+    low = cluster.submit("blue/low", grace_s=300)
+    cluster.kubelets.drain("n1")
+    cluster.run(MINUTE)
+    assert cluster.world.state.nominated
+    cluster.jobs.fail(cluster.jobs.working(train))
+    train.is_suspended = True  # its controller is down
+    cluster.kubelets.drain("n0")
+    cluster.run(HOUR)
+    assert runs(cluster, low)

@@ -28,7 +28,7 @@ from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
-from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, record_of
+from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound, record_of
 from ganger.domain.state.gpu.part import JobRecord, namespace_of
 from ganger.domain.state.gpu.services import replicas_of
 from ganger.domain.state.gpu.vacancies import followers_beside, held_by_others, vacancy_of
@@ -93,7 +93,7 @@ def _replaced_at(job: _Expecting) -> int | None:
 
 def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Plan:
     entity = state.queue.entities.get(job.subject)
-    has_pods = entity is not None and entity.gate is None
+    has_pods = is_being_bound(state, job.subject) if entity is None else entity.gate is None
     closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
     replaced, held = _replaced_at(job), held_by_others(state, job.subject, job.priority)
     last_chance = end_of_return(job.record) if has_pods and replaced is not None else None
@@ -182,7 +182,9 @@ def _gangs(state: State) -> Iterator[_Expecting]:
     """The gangs that expect Pods, oldest first. A member on a deleted node counts as lost at once."""
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.gpu.vacancies.items():
-        if lacks.expected:
+        if lacks.before_binding and is_being_bound(state, name):
+            yield from _while_assumed(state, name, lacks.before_binding)
+        elif lacks.expected:
             by_name[name] = [each for each in lacks.expected if each.since_us is not None]
     for node, absence in sorted(state.absent.items()):
         for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
@@ -207,6 +209,15 @@ def _gangs(state: State) -> Iterator[_Expecting]:
         if wanted := still_wanted(objects, vacancies, bound, if_unknown=True):
             priority = max(each.priority for each in wanted) if root is None else root.priority
             yield _Expecting(name, priority, wanted, root if bound else None, record=record)
+
+
+def _while_assumed(state: State, name: str, before: Sequence[Vacancy]) -> Iterator[_Expecting]:
+    """A gang whose bindings may still fail keeps those of its old nodes that it is about to leave."""
+    if (root := state.group_of(name)) is not None and (record := state.gpu.jobs.get(name)) is not None:
+        taken = {pod.node for pod in state.bound_below(root.kind, root.key)}
+        left = [each for each in before if each.node not in taken and each.since_us is not None]
+        if left := [each for each in left if _can_take(state, each.node or "", each)]:
+            yield _Expecting(name, root.priority, left, record=record)
 
 
 def _record_of_gang(state: State, name: str) -> JobRecord | None:

@@ -58,6 +58,10 @@ def is_returning(record: JobRecord | None, now: int) -> bool:
     return (end := end_of_return(record)) is not None and now < end
 
 
+def has_run_properly(since: int | None, now: int) -> bool:
+    return since is not None and now - since >= PROPER_RUN_US
+
+
 def backoff_of(record: JobRecord) -> int:
     """Return how long the Job controller waits after the last failure; 0 for Pods of another controller."""
     return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), _LONGEST_BACKOFF_US)
@@ -92,7 +96,7 @@ def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Pa
     if before.waiting_since is not None and (record := _record_or_new(state, before)) is not None:
         jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
     if (record := jobs.get(before.job)) is not None:
-        if isinstance(payload, ev.PodBound) and record.starting_wait_us is not None:  # or BindingCompleted
+        if isinstance(payload, ev.PodBound):  # or BindingCompleted
             if has_started(state, state.entity_name(before.pod)):
                 jobs[before.job] = _started(state, record, before.pod, at)
         elif isinstance(payload, ev.PodEvicted) and payload.released:
@@ -138,17 +142,23 @@ def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
     )
 
 
-def _started(state: State, record: JobRecord, pod: Pod, at: int) -> JobRecord:
-    pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
-    return JobRecord(
-        record.owner,
-        record.revision,
-        waited_us=record.starting_wait_us or 0,
+def _started(state: State, record: JobRecord, pod: Pod, at: int | None) -> JobRecord:
+    """Return `record` once `pod` is bound. Its gang has its minimum from `at`; with None, it never got it."""
+    pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod)) or record.pause
+    if pod.group is None or (pause is not None and pause is not record.pause and pause.victims):
+        record = replace(record, unpaid=pause or record.unpaid, pause=None)
+    else:  # it has evicted nothing for this start, so its pause applies to its further members
+        record = replace(record, pause=pause)
+    if record.starting_wait_us is None:
+        return record if record.whole_us is not None else replace(record, whole_us=at)
+    return replace(
+        record,
+        waited_us=record.starting_wait_us,
+        starting_wait_us=None,
         whole_us=at,
-        lost_us=record.lost_us,
         lacking=record.lacking if pod.group is None else 0,
-        failures=record.failures,
-        unpaid=pause or record.pause or record.unpaid,
+        is_disrupted=False,
+        is_released=False,
     )
 
 
@@ -166,9 +176,11 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
     if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # it counts a deleted Pod as failed, too
         counted = failed_pods(state.read_objects, f"Job/{pod.namespace}/{name}") if not record.failures else 0
         record = replace(record, failures=max(record.failures, counted) + 1)
+    if before.node is not None and pod.group is not None and record.starting_wait_us is not None:
+        record = record if record.is_released else _started(state, record, pod, None)
     if before.node is not None and not record.is_released:
         begins = pod.started_us, pod.started_us if pod.group is None else record.whole_us
-        if all(each is not None and at - each >= PROPER_RUN_US for each in begins):
+        if all(has_run_properly(each, at) for each in begins):
             record = replace(record, lost_us=at, pause=None, unpaid=None)
         if record.whole_us is not None and not _keeps_minimum(state, before.job):
             record = replace(record, whole_us=None)

@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu.jobs import has_started, is_being_bound, job_of_entity
+from ganger.domain.state.gpu.jobs import has_run_properly, has_started, is_being_bound, job_of_entity
 from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -22,7 +22,8 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
     preemptions = state.gpu.setbacks.preemptions
     own = preemptions.get(entity.name)
     if own is None and state.gpu.jobs and (record := state.gpu.jobs.get(job_of_entity(state, entity))):
-        own = record.pause  # its earlier Pods had evicted, and lost their nodes before a proper run
+        has_paid = not entity.is_pod and has_run_properly(record.whole_us, state.at)
+        own = None if has_paid else record.pause  # its earlier Pods had evicted, and lost their nodes again
     if not preemptions or (job := _controller(state, entity)) is None:
         return own
     of_job = (each for each in preemptions.values() if each.job == job)

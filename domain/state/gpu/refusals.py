@@ -50,8 +50,9 @@ def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) 
         setbacks.refusals[job] = (*others, _after_refusal(state, job, last, refused, at))
     # 2. If the Pod is pending again, its next attempt follows.
     if (entity := state.entity_of(pod)) is not None:
-        if not before:  # a preemptor whose first nodes refuse it chooses other victims without a pause
-            setbacks.preemptions.pop(entity.name, None)
+        pause = setbacks.preemptions.get(entity.name)
+        if pause and not pause.times and not before:  # if its first nodes refuse it, it chooses other victims
+            del setbacks.preemptions[entity.name]
         if not was_refused(pod):  # the dry run of a preemptor counts as a failed binding
             message = binding_was_refused(pod.key, refused.node, refused.message)
             write_failed_binding(state, pod, message, position, at)
