@@ -45,6 +45,8 @@ class JobRecord:
     whole_since: int | None = None
     was_evicted: bool = False
     """Whether a gang has lost a Pod to an eviction or with its node since it last started."""
+    has_failed: bool = False
+    """Whether a Pod has failed by itself since then."""
     earliest_return_end: int | None = None
     latest_return_end: int | None = None
     """The end of the hour in which the job keeps its place."""
@@ -151,17 +153,20 @@ class JobRecords:
                 _replace_lost_pod(job, pod.node)
         for key, pod in were_bound.items():
             self._note_loss(job, Loss(pod, now, key in pods and pods[key].is_preempted))
-            job.was_evicted |= job.is_gang and not (key in pods and pods[key].has_ended)
+            has_failed = key in pods and pods[key].has_ended
+            job.was_evicted |= job.is_gang and not has_failed
+            job.has_failed |= has_failed
         for loss in job.losses:
             pod = pods.get(loss.pod.key)
             if loss.ended_at is None and (pod is None or pod.has_ended or self.is_stuck(pod)):
                 loss.ended_at = now
         # New Pods keep the wait only for an hour, unless the gang was evicted.
-        if any(pod.key not in were_pending for pod in job.pending) and not job.was_evicted:
-            job.least_wait *= job.is_returning(now)
-            job.most_wait *= job.may_be_returning(now) or bool(were_pending or job.bound)
+        if any(pod.key not in were_pending for pod in job.pending):
+            job.least_wait *= job.is_returning(now) or (job.was_evicted and not job.has_failed)
+            job.most_wait *= job.may_be_returning(now) or job.was_evicted or bool(were_pending or job.bound)
         is_whole = len(job.bound) >= job.sample.minimum
-        job.was_evicted &= not is_whole or job.whole_since is not None
+        if is_whole and job.whole_since is None:
+            job.was_evicted = job.has_failed = False
         job.whole_since = (job.whole_since or now) if is_whole else None
         if len(job.bound) >= job.size:
             job.losses.clear()

@@ -116,6 +116,7 @@ class Reservations:
                         namespace = key.partition("/")[0]
                         self._last_turns[namespace] = self._certain_turns[namespace] = objects.now
                 case ev.PodAssumed() if pod := objects.pod(fact.pod):
+                    self.nominations.pop(pod.key, None)
                     self._count_pass(pod)
                 case ev.PodNominated(node=None):
                     self.nominations.pop(fact.pod, None)
