@@ -134,7 +134,8 @@ class ChoiceJudge:
             return "is of a team with fewer GPUs" if is_poorer else None
         if job.may_be_returning(now - SLACK):
             return None
-        if returns and len(other.pending) == other.size - len(other.bound):
+        has_replacement = len(other.pending) == other.size - len(other.bound)
+        if returns and has_replacement and not all(each.may_be_replaced for each in other.losses):
             return "has lost a Pod"
         is_equal = other.demand == job.demand and other.waits_whole
         return (
