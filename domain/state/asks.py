@@ -32,9 +32,9 @@ def demand_of(state: State, entity: Entity) -> Demand | None:
         key = None if state.has_bound(tree.group) else tree.group.topology_key
     counts = Counter(pod.spec.shape for pod in pods)
     unscored = tuple((_unscored(shape), count) for shape, count in counts.items())
-    is_admitted = entity.admitted_us is not None
-    is_returning = entity.gpus < 0 or (entity.name in state.gpu.vacancies and entity.name in state.gpu.jobs)
-    return Demand(unscored, needed, entity.priority, pods[0].spec.scheduler, key, is_admitted, is_returning)
+    return Demand(
+        unscored, needed, entity.priority, pods[0].spec.scheduler, key, entity.admitted_us is not None
+    )
 
 
 def fewest_lacking(state: State, tree: Tree) -> int:

@@ -322,8 +322,6 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Whether `pod` turned out to be a victim. Then its capacity is meant for the preemptor."""
     owner: str | None = None
     """`wanted_pods.owner_of` of `pod`: the job that may make the whole gang again."""
-    was_held: bool = False
-    """Whether another gang held `node` when the Pod was lost."""
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):

@@ -24,8 +24,7 @@ class Demand(NamedTuple):
 
     `counts` has the number of its pending Pods of each shape. With a `topology_key`, the nodes must be in one
     topology domain of that label. `is_admitted` gives the entities that Kueue has admitted lines of their
-    own, since they may reserve nodes before older entities do. `is_returning` does so for the jobs that have
-    lost Pods. They go before older ones or need no hold, so they cannot stand for the rest of a line.
+    own, since they may reserve nodes before older entities do.
     """
 
     counts: tuple[tuple[PodShape, int], ...]
@@ -34,7 +33,6 @@ class Demand(NamedTuple):
     scheduler: str
     topology_key: str | None = None
     is_admitted: bool = False
-    is_returning: bool = False
 
 
 class Refused:

@@ -292,3 +292,15 @@ def test_a_gang_that_lacks_pods_loses_its_nominations(cluster_of):  # noqa: F811
     cluster.kubelets.drain("n0")
     cluster.run(HOUR)
     assert runs(cluster, low)
+
+
+def test_a_higher_priority_holds_the_node_of_an_evicted_gang(cluster_of):  # noqa: F811
+    cluster = cluster_of(1, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
+    cluster.jobs.submit(Job("red", "evicted", 1, 1, 1, 0, DAY, grace_s=5))
+    cluster.run(HOUR)
+    cluster.submit("green/urgent", priority=100)
+    cluster.run(MINUTE)
+    cluster.submit("green/next", priority=100)
+    cluster.submit("blue/small", gpus=2)
+    cluster.run(20 * MINUTE)
+    assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/green/next"]

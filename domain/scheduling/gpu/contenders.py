@@ -1,19 +1,21 @@
 """Which refused gangs contend for a hold, from when on, and in which turn. `holds` decides among them.
 
 Of the entities with equal demands, only two contend: the first in the queue, and the one whose turn is next.
+But an entity stands for those behind it only if no setback makes it differ from them.
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterator
 from functools import partial
-from heapq import merge
+from heapq import merge, nsmallest
 from itertools import islice
 from typing import TypeAlias
 
 from ganger.domain.kube.policy import FAIR
+from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.state.demand_classes import DemandClass, Head
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import TIMESTAMP, Demand
+from ganger.domain.state.refused import TIMESTAMP, Demand, Line
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
@@ -58,9 +60,10 @@ class Contenders:
     turn or their begin.
     """
 
-    def __init__(self, state: State, now: int) -> None:
+    def __init__(self, state: State, now: int, with_kept_room: Collection[str]) -> None:
         assert state.policy is not None
         self._state, self._now, self._hold_after_us = state, now, state.policy.hold_after_us
+        self._with_kept_room = with_kept_room
         self._unlisted: list[DemandClass] = []
         self._firsts: dict[Demand, list[str]] = {}
         queue, names = state.queue, list(state.gpu.holds)
@@ -71,6 +74,9 @@ class Contenders:
             else:
                 for demand in each.lines:
                     names += self._first_with(each, demand)
+        for name in sorted({*with_kept_room, *state.gpu.ahead}):  # as heads, they would hide their lines
+            if (its_class := queue.classes.class_of(name)) and (its_demand := queue.refused.demand_of(name)):
+                names += self._first_with(its_class, its_demand)
         for name in state.gpu.setbacks.holds:
             of_class, demand_of_paused = queue.classes.class_of(name), queue.refused.demand_of(name)
             if of_class and demand_of_paused and self._contends(of_class, name, demand_of_paused):
@@ -140,10 +146,32 @@ class Contenders:
             for _, name in line:
                 firsts.setdefault((entities[name].namespace, _claimed_by(state, entities[name])), name)
             return list(firsts.values())
+        names = self._leading(line)
         if not state.gpu.turns or len(parts := of_class.lines[demand]) == 1:
-            return [line[0][1]]
-        heads = {part.namespace: entities[parts[part][0][1]] for part in sorted(parts, reverse=True)}
-        return [line[0][1], min(heads.values(), key=partial(turn_to_hold, state)).name]
+            return names
+        heads: dict[str, Entity] = {}
+        for part in sorted(parts, reverse=True):
+            leading = self._leading(parts[part])
+            if self._setbacks_of(leading[-1]) is None:
+                heads[part.namespace] = entities[leading.pop()]
+            names += leading
+        return [*names, *(each.name for each in nsmallest(1, heads.values(), partial(turn_to_hold, state)))]
+
+    def _leading(self, line: Line) -> list[str]:
+        """The first entity of `line` that has no setback, and before it the first with each setback."""
+        firsts: dict[Hashable, str] = {}
+        for _, name in line:
+            firsts.setdefault(self._setbacks_of(name), name)
+            if None in firsts:
+                break
+        return list(firsts.values())
+
+    def _setbacks_of(self, name: str) -> Hashable:
+        """What the hold of the entity `name` depends on, beyond its demand and its wait; None if nothing."""
+        state = self._state
+        if name in self._with_kept_room or name in state.gpu.ahead:
+            return name
+        return frozenset(each.node for each in refusals_of(state, state.queue.entities[name])) or None
 
 
 def _claimed_by(state: State, entity: Entity) -> Hashable:

@@ -213,7 +213,7 @@ class _Review:
     def __init__(self, state: State, now: int) -> None:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
-        self._contenders = Contenders(state, now)
+        self._contenders = Contenders(state, now, {name for each in self._kept for name in each.entities})
         self._deadlines: dict[str | None, list[int]] = {}
         self._outcomes: dict[str, HoldChoice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
@@ -257,7 +257,7 @@ class _Review:
         if not self._outcomes or len(of_class.lines) == 1 or not has_hold_bounds(self._state):
             return False
         if (bounds := self._bounds.get(of_class)) is None:
-            bounds = HoldBounds(self._state, self.now, of_class.rounded, self._kept_shares)
+            bounds = HoldBounds(self._state, self.now, of_class.rounded, self._kept_against(entity))
             self._bounds[of_class] = bounds
         if self._holders and not (bounds.eligible & ~self._contested()).any():
             return True
@@ -272,9 +272,13 @@ class _Review:
     def _kept(self) -> list[Reservation]:
         return kept_room(self._state, self._policy, self.now)
 
-    @cached_property
-    def _kept_shares(self) -> list[NodeReservation]:
-        return [share for each in self._kept for share in each.shares]
+    def _kept_against(self, entity: Entity) -> list[NodeReservation]:
+        return [
+            share
+            for each in self._kept
+            for share in each.shares
+            if each.priority >= entity.priority or share.node not in each.yielding
+        ]
 
     def needs_hold(self, entity: Entity) -> bool:
         """Whether `entity` is refused, not gated, below its minimum, and has no capacity kept for it."""
@@ -307,10 +311,11 @@ class _Review:
 
     def _candidate(self, entity: Entity) -> Candidate:
         """The Candidate of `entity`, reused while only other waiting gangs change (half of all events)."""
-        state, kept = self._state, self._kept_shares
+        state = self._state
         known, changed = cache_by_node(state, Candidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
-        stamp = self.now, kept, nominated, tuple(state.queue.last_changes), len(state.listed), state.observed
+        last_changes = tuple(state.queue.last_changes)
+        stamp = self.now, self._kept, nominated, last_changes, len(state.listed), state.observed
         setbacks = state.gpu.setbacks.copy()
         if changed or known.get("stamp") != (stamp, setbacks):
             known.update(stamp=(stamp, setbacks), earlier=known.get("candidates", {}), candidates={})
@@ -318,6 +323,7 @@ class _Review:
         candidates: dict[tuple[str, int], Candidate] = known["candidates"]
         if (key := (entity.name, entity.changed)) not in candidates:
             forecast, earlier = Forecast(state, self.now, entity.name), known["earlier"].get(key)
+            kept = self._kept_against(entity)
             candidates[key] = (earlier and earlier.again(forecast, kept)) or Candidate(forecast, entity, kept)
         return candidates[key]
 

@@ -8,8 +8,8 @@ job is known to replace them. A node that has refused the gang is kept, and anot
 
 For a gang that returns (`state/gpu/jobs`), `holdForLostMember` counts from the end of the backoff of its
 controller. After that, and after an eviction, it keeps its old nodes while its Pods wait, until its return
-ends; but then none that another gang holds, or held when they were lost. If it loses all its members after
-its return, it keeps nothing.
+ends; but none that another gang held when they were lost. If it loses all its members after its return, it
+keeps nothing. Nothing here may depend on the present holds, since those depend on the kept capacity.
 """
 
 from collections import Counter
@@ -31,7 +31,7 @@ from ganger.domain.scheduling.nominated_nodes import reserving
 from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound, record_of
 from ganger.domain.state.gpu.part import JobRecord, namespace_of
 from ganger.domain.state.gpu.services import replicas_of
-from ganger.domain.state.gpu.vacancies import followers_beside, held_by_others, vacancy_of
+from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -57,6 +57,7 @@ class _Plan(NamedTuple):
     elsewhere: Counter[PodShape]
     times: list[tuple[int, int | None, Purpose]]
     """Since when, until when and why capacity is kept for each vacancy."""
+    yielding: set[str]
 
 
 def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
@@ -81,7 +82,8 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             room = Reservation(job.subject, job.priority, purpose, tuple(plan.shares), since, until)
             pods = min(len(plan.times), sum(share.pods for share in plan.shares))
             replaced = _replaced_at(job) if until is not None and job.record and job.record.failures else None
-            found.append(room._replace(successors=job.successors, expected_pods=pods, replaced_us=replaced))
+            room = room._replace(successors=job.successors, expected_pods=pods, replaced_us=replaced)
+            found.append(room._replace(yielding=frozenset(plan.yielding)))
     return found
 
 
@@ -95,10 +97,10 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
     entity = state.queue.entities.get(job.subject)
     has_pods = is_being_bound(state, job.subject) if entity is None else entity.gate is None
     closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
-    replaced, held = _replaced_at(job), held_by_others(state, job.subject, job.priority)
+    replaced, held = _replaced_at(job), set(job.record.held_by_others if job.record else ())
     last_chance = end_of_return(job.record) if has_pods and replaced is not None else None
     has_lost_its_place = job.root is None and end_of_return(job.record) is not None
-    plan = _Plan(job, [], Counter(), [])
+    plan = _Plan(job, [], Counter(), [], set())
     for each in job.vacancies:
         assert each.since_us is not None
         if replaced is None and (each.is_preempted or has_lost_its_place):
@@ -113,9 +115,10 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
         if until is None or now < until:
             plan.times.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
             is_certain = now < expires and not each.is_preempted
-            is_left_to_it = not (each.was_held or node in held or node in refusing)
-            if node_is_usable and (is_certain or (now < kept_until and is_left_to_it)):
+            is_left_to_it = now < kept_until and node not in held and node not in refusing
+            if node_is_usable and (is_certain or is_left_to_it):
                 plan.shares.append(NodeReservation(node, each.shape, 1))
+                plan.yielding.update(() if is_certain else [node])
             if needs_another and (until is None or now < expires):
                 plan.elsewhere[each.shape] += 1
     return plan
@@ -243,9 +246,8 @@ def _elsewhere(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
     leave_out_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
-    is_returning = job.root is None and job.record is not None
-    held = held_by_others(state, job.subject, job.priority) if is_returning else set()
-    leave_out(usage, (*_refusing(state, job), *(node for node in sorted(held) if node in state.nodes)))
+    held = job.record.held_by_others if job.root is None and job.record is not None else ()
+    leave_out(usage, (*_refusing(state, job), *(node for node in held if node in state.nodes)))
     domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []
     for shape, count in wanted.items():

@@ -60,12 +60,18 @@ def for_others(state: State, entity: Entity, now: int) -> list[Reservation]:
     """The reservations that `entity` may not use. No hold applies on the nodes kept for its own Pods."""
     if not (reserved := reservations(state, now)):
         return []
-    own = (each for each in reserved if entity.name in each.entities)
-    kept = {node for each in own if each.purpose is not Purpose.LONG_WAIT for node in each.nodes}
+    own = [
+        each for each in reserved if entity.name in each.entities and each.purpose is not Purpose.LONG_WAIT
+    ]
+    kept = {node for each in own for node in each.nodes}
+    firm = kept.difference(*(each.yielding for each in own))
+
+    def without_own_nodes(hold: Reservation) -> Reservation:
+        nodes = firm if hold.priority > entity.priority else kept
+        return hold._replace(shares=tuple(share for share in hold.shares if share.node not in nodes))
+
     return [
-        other._replace(shares=tuple(share for share in other.shares if share.node not in kept))
-        if kept and other.purpose is Purpose.LONG_WAIT
-        else other
+        without_own_nodes(other) if kept and other.purpose is Purpose.LONG_WAIT else other
         for other in reservations_blocking(state, entity.name, entity.priority, now)
         if not (other.purpose is Purpose.LONG_WAIT and is_exempt(state, entity, other, now))
     ]

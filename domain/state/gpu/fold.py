@@ -81,7 +81,7 @@ def _reorder_returning_pods(state: State, added: str | None, position: int, at: 
     """Move the `added` Pod ahead if it returns, and those back whose hour is over. They keep their wait."""
     ahead, entities = state.gpu.ahead, state.queue.entities
     has_left = {name for name in ahead if name not in entities and not jobs.is_being_bound(state, name)}
-    ended = sorted(name for name, end in ahead.items() if end <= at or name in has_left)
+    ended = sorted(name for name, (end, _) in ahead.items() if end <= at or name in has_left)
     for name in ended:
         del ahead[name]
     for name in (*ended, *({f"Pod/{added}"} & ahead.keys())):

@@ -95,16 +95,14 @@ def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Pa
         return
     if before.waiting_since is not None and (record := _record_or_new(state, before)) is not None:
         jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
-    if (record := jobs.get(before.job)) is not None:
-        if isinstance(payload, ev.PodBound):  # or BindingCompleted
-            if has_started(state, state.entity_name(before.pod)):
-                jobs[before.job] = _started(state, record, before.pod, at)
-        elif isinstance(payload, ev.PodEvicted) and payload.released:
+    if isinstance(payload, ev.PodBound) and (record := jobs.get(before.job)):  # or BindingCompleted
+        if has_started(state, state.entity_name(before.pod)):
+            jobs[before.job] = _started(state, record, before.pod, at)
+    elif isinstance(payload, ev.PodEvicted) and (record := _record_or_new(state, before)):
+        if payload.released:
             jobs[before.job] = replace(record, lost_us=None, is_released=True)
-        elif isinstance(payload, ev.PodUpdated) and payload.spared:
-            lacking, failures = max(record.lacking - 1, 0), max(record.failures - 1, 0)
-            whole_us = before.pod.started_us if _keeps_minimum(state, before.job) else None
-            jobs[before.job] = replace(record, lacking=lacking, failures=failures, whole_us=whole_us)
+        else:  # a hold on its nodes ends before its deletion shows
+            jobs[before.job] = _noting_holds(state, record, before)
     if before.is_active and not (pod is not None and _is_active(state, pod)):
         _pod_ended(state, before, pod or before.pod, at)
 
@@ -158,6 +156,7 @@ def _started(state: State, record: JobRecord, pod: Pod, at: int | None) -> JobRe
         whole_us=at,
         lacking=record.lacking if pod.group is None else 0,
         is_disrupted=False,
+        held_by_others=(),
         is_released=False,
     )
 
@@ -187,9 +186,19 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
+        record = _noting_holds(state, record, before)
         if pod.group is not None and pod.disruption is not None:
             record = replace(record, is_disrupted=True)
     jobs[before.job] = record
+
+
+def _noting_holds(state: State, record: JobRecord, lost: PodBefore) -> JobRecord:
+    nodes = set(record.held_by_others)
+    for name, held in state.gpu.holds.items() if lost.pod.group is not None else ():
+        holder = state.queue.entities.get(name)
+        if name != lost.job and holder is not None and holder.priority >= lost.pod.spec.priority:
+            nodes.update(each.node for each in held.room)
+    return replace(record, held_by_others=tuple(sorted(nodes)))
 
 
 def _keeps_minimum(state: State, gang: str) -> bool:
@@ -205,16 +214,16 @@ def _single_pod_added(state: State, pod: Pod, at: int) -> None:
     if record is not None and record.lacking:
         end = end_of_return(record)
         if end is not None and at < end:
-            part.ahead[pod.subject] = end
+            part.ahead[pod.subject] = end, record.waited_us
         part.jobs[job_of(state, pod)] = replace(record, lacking=record.lacking - 1 if end and at < end else 0)
 
 
 def kept_wait(state: State, entity: Entity, newest: Pod, at: int) -> int:
     """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
+    if entity.is_pod:
+        return state.gpu.ahead.get(entity.name, (0, 0))[1]
     if (record := record_of(state, newest)) is None:
         return 0
-    if entity.is_pod:
-        return record.waited_us if entity.name in state.gpu.ahead else 0
     return record.waited_us if record.lacking and (record.is_disrupted or is_returning(record, at)) else 0
 
 

@@ -80,8 +80,8 @@ class GpuPart:
         self.setbacks = Setbacks()
         self.jobs: dict[str, JobRecord] = {}
         """By the subject of a job (`jobs.job_of`)."""
-        self.ahead: dict[str, int] = {}
-        """By subject, the single Pods that replace lost ones, each with the end of its job's return."""
+        self.ahead: dict[str, tuple[int, int]] = {}
+        """By subject, the single Pods that replace lost ones: the end of their return, and their wait."""
         self.vacancies: dict[str, Vacancies] = {}
         """What gangs lack, by the subject of their root."""
         self.lost_replicas: dict[str, tuple[Vacancy, ...]] = {}
@@ -208,6 +208,8 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """How many Pods have failed since one has succeeded, which gives the Job controller's backoff."""
     is_disrupted: bool = False
     """Whether a Pod was evicted since it last started. Then it keeps its wait beyond its hour."""
+    held_by_others: tuple[str, ...] = ()
+    """The nodes that other gangs of at least its priority held when it lost Pods, since it last started."""
     is_released: bool = False
     unpaid: Pause | None = None
     """Its evictions and pauses, while it has nodes but has had no proper run."""

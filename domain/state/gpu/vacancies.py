@@ -189,17 +189,7 @@ def vacancy_of(state: State, member: Pod, shape: PodShape, node: str, since: int
     shape, owner = _without_pod_rules(shape), owner_of(state.read_objects, member)
     controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
-    was_held = node in held_by_others(state, state.entity_name(member), priority)
-    return Vacancy(
-        group, member.key, node, shape, since, controller, priority, _is_victim(member), owner, was_held
-    )
-
-
-def held_by_others(state: State, gang: str, priority: int) -> set[str]:
-    """The nodes that other entities of at least `priority` hold."""
-    holders = (state.queue.entities.get(name) for name in state.gpu.holds if name != gang)
-    names = (each.name for each in holders if each is not None and each.priority >= priority)
-    return {room.node for name in names for room in state.gpu.holds[name].room}
+    return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member), owner)
 
 
 def _without_pod_rules(shape: PodShape) -> PodShape:

@@ -27,7 +27,7 @@ from ganger.domain.state.stored_manifests import Specs
 FORMAT = 18
 """The version of the encoded form. Snapshots with another version are not used."""
 
-LAYOUT_DIGEST = "6c5e20f83b6fe400"
+LAYOUT_DIGEST = "b7c69ea63ecd1a0e"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
@@ -74,7 +74,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     turns: dict[str, int] = {}
     setbacks: Setbacks = msgspec.field(default_factory=Setbacks)
     jobs: dict[str, JobRecord] = {}
-    ahead: dict[str, int] = {}
+    ahead: dict[str, tuple[int, int]] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode

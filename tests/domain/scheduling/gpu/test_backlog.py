@@ -102,11 +102,12 @@ def random_job(random, cluster, name, sizes, namespaces, limited):
 class AllContenders:
     """The rule of `Contenders`, with a look at every entity."""
 
-    def __init__(self, state, now):
+    def __init__(self, state, now, with_kept_room):
         queue, lines = state.queue, {}
         self.state, self.now, names = state, now, set(state.gpu.holds)
         for entity in sorted(queue.entities.values(), key=Entity.order):
-            if (demand := queue.refused.demand_of(entity.name)) is not None:
+            demand = queue.refused.demand_of(entity.name)
+            if demand is not None and entity.name not in with_kept_room:
                 lines.setdefault(demand, {}).setdefault(entity.namespace, entity)
             elif entity.rejected and entity.gate is None:
                 names.add(entity.name)
