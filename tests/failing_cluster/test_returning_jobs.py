@@ -304,3 +304,13 @@ def test_a_higher_priority_holds_the_node_of_an_evicted_gang(cluster_of):  # noq
     cluster.submit("blue/small", gpus=2)
     cluster.run(20 * MINUTE)
     assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/green/next"]
+
+
+def test_the_new_pod_of_a_service_tries_its_old_node_first(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    other, web = cluster.submit("blue/other"), cluster.submit("red/web", gpus=1, is_service=True)
+    cluster.jobs.suspend(other)
+    cluster.run(HOUR)
+    crash(cluster, web)
+    cluster.run(MINUTE)
+    assert cluster.nodes_of(web) == ["n1"]

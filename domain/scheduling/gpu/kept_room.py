@@ -131,7 +131,11 @@ def _refusing(state: State, job: _Expecting) -> list[str]:
 
 
 def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
-    """The nodes of the lost members of a gang. It tries them first, since they have worked."""
+    """The nodes of the lost Pods of a gang or a service. It tries them first, since they have worked."""
+    if entity.is_pod and state.gpu.lost_replicas:
+        replicas = state.gpu.lost_replicas.get(state.pods[entity.key].service or "", ())
+        keep_us = (state.policy and state.policy.hold_for_lost_member_us) or 0
+        return {str(each.node) for each in replicas if state.at < (each.since_us or 0) + keep_us}
     lost = state.gpu.vacancies.get(entity.name)
     return set() if lost is None else {each.node for each in lost.expected if each.node is not None}
 

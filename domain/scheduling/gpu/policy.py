@@ -85,11 +85,12 @@ class GpuRules(Policy):
 
     def preferences(self, entity: Entity) -> Sequence[Policy]:
         state, setbacks = self.state, self.state.gpu.setbacks
-        if not (setbacks.refusals or preemption_pause(state, entity) or entity.name in state.gpu.vacancies):
+        own = nodes_to_return_to(state, entity)
+        if not (own or setbacks.refusals or preemption_pause(state, entity)):
             return ()
         last = tried_last(state, entity)
         avoided = [last[best:] for best in range(len(last))]
-        if own := nodes_to_return_to(state, entity).difference(last):
+        if own := own.difference(last):
             avoided.insert(0, [node for node in state.nodes.names() if node not in own])
         blames_nodes = not may_be_denied_anywhere(refusals_of(state, entity))
         return [GpuRules(state, nodes, is_worth_victims=blames_nodes) for nodes in avoided]
