@@ -58,12 +58,7 @@ class ChoiceJudge:
             for key, nodes in unmoved
             for node in nodes.elements()
         ]
-        owed = [
-            each
-            for each in self._owed
-            if each.job.key not in started
-            and not (each.rule is Rule.OLD_NODE and each.node in self._reservations.newly_held)
-        ]
+        owed = [each for each in self._owed if not (each.job.key in started or self._yields_to_hold(each))]
         for key, pods in started.items():
             job = self._jobs.by_key[key]
             self._judge_reserved(job, pods, owed, shares)
@@ -74,6 +69,14 @@ class ChoiceJudge:
         if len(turn.victims) == 1 and not turn.refused:
             ((key, victims),) = turn.victims.items()
             self._judge_victims(self._jobs.by_key[key], victims, shares)
+
+    def _yields_to_hold(self, share: Share) -> bool:
+        holders = (
+            self._jobs.by_key[key]
+            for key, hold in self._reservations.recent_holds
+            if share.node in hold.nodes
+        )
+        return share.rule is Rule.OLD_NODE and any(each.priority > share.job.priority for each in holders)
 
     def _judge_reserved(
         self, job: JobRecord, pods: Sequence[Pod], owed: Sequence[Share], shares: Sequence[Share]
@@ -125,6 +128,7 @@ class ChoiceJudge:
         if has_lead or any(each.job is job for each in shares):
             return None
         returns = other.is_returning(now + SLACK) and not other.sample.is_service
+        returns = returns and not (other.is_gang and len(other.bound) >= other.sample.minimum)
         if returns and other.sample.minimum > 1:
             return "has lost its Pods"
         if self._reservations.may_hold(job) or self._policy.order != FAIR:

@@ -30,12 +30,18 @@ class Refusals:
         self._rejection_times: dict[tuple[str, str], set[int]] = {}
         self._rejected: set[str] = set()
         self._cordoned: set[str] = set()
+        self._refilled: set[tuple[str, str]] = set()
 
     def note(self, pod: Pod, node: str) -> None:
         """Record a refusal. Jobs may then skip the node for as long again as it has refused Pods."""
         now = self.last_at[pod.job] = self._objects.now
         self.by_job[pod.job][node] = Refusal(now, pod.is_rejected)
         self._skipped_until[node] = 2 * now - self._first_at.setdefault(node, now) + LONGEST_RETRY
+
+    def note_nomination(self, job: JobRecord, node: str) -> None:
+        """If another scheduler refills the node, the job tries it last, also after that has ended."""
+        if self._kubelets.faults.get(node) == Fault.REFILLED:
+            self._refilled.add((job.key, node))
 
     def update(self) -> None:
         rejected = [pod for pods in self._objects.by_job().values() for pod in pods if pod.is_rejected]
@@ -71,6 +77,7 @@ class Refusals:
             for name in self._objects.schedulable_nodes()
             if self._kubelets.faults.get(name) != Fault.REFILLED
             and name not in refused
+            and (with_retries or (job.key, name) not in self._refilled)
             and not self.may_be_skipped(name)
         ]
 

@@ -28,7 +28,7 @@ class Rule(enum.Enum):
     HOLD = enum.auto()
     LOST_POD = enum.auto()
     OLD_NODE = enum.auto()
-    """As LOST_POD, but it yields to a hold."""
+    """As LOST_POD, but it yields to the hold of a higher priority."""
     NOMINATION = enum.auto()
 
 
@@ -80,8 +80,8 @@ class Reservations:
         """By job: the end of the pause of its hold."""
         self.unmoved: dict[str, Counter[str]] = {}
         """By job: the nodes that it has held during all events of the last `read`."""
-        self.newly_held: set[str] = set()
-        """The nodes of all holds that began or moved in these events."""
+        self.recent_holds: list[tuple[str, Hold]] = []
+        """All holds that there were during these events, with their jobs."""
         self._read = 0
         self._held: set[tuple[str, str]] = set()
         self._nominated_until: dict[str, int] = {}
@@ -94,7 +94,7 @@ class Reservations:
         """Follow the holds and nominations in the new events of `log`."""
         objects, holder_of = self._objects, {hold.entity: key for key, hold in self.holds.items()}
         self.unmoved = {key: Counter(hold.nodes) for key, hold in self.holds.items()}
-        self.newly_held = set()
+        self.recent_holds = list(self.holds.items())
         for event in log[self._read :]:
             match fact := event.payload:
                 case ev.NodesHeld(room=()) if fact.entity in holder_of:
@@ -103,8 +103,8 @@ class Reservations:
                     if pod.job not in self.holds:
                         self._passes[pod.job] = 0
                     nodes = tuple(each.node for each in fact.room for _ in range(each.pods))
-                    self.newly_held.update(nodes)
                     self.holds[pod.job], holder_of[fact.entity] = Hold(fact.entity, pod.key, nodes), pod.job
+                    self.recent_holds.append((pod.job, self.holds[pod.job]))
                 case ev.HoldPaused() if (
                     self._passes.get(holder_of.get(fact.entity), 0) >= _PASSES_BEFORE_PAUSE
                 ):
@@ -151,6 +151,7 @@ class Reservations:
             if pod.grace_end is not None and not self._jobs.is_stuck(pod):
                 ends[pod.node] = max(ends.get(pod.node, 0), self._jobs.stuck_at(pod) or pod.grace_end)
         for key, node in self.nominations.items():
+            self._refusals.note_nomination(pending[key], node)
             job = pending[key].key
             until = ends[node] + _NOMINATED_PAUSES if node in ends else 0
             self._nominated_until[job] = max(self._nominated_until.get(job, 0), until)
@@ -221,16 +222,14 @@ class Reservations:
         """Yield the capacity that must be kept for lost Pods now."""
         if (keep := self._policy.hold_for_lost_member_us) is None:
             return
-        now, held = self._objects.now + SLACK, {node for hold in self.holds.values() for node in hold.nodes}
+        now = self._objects.now + SLACK
         for job in self._jobs:
             is_gang, returns = job.sample.minimum > 1, job.is_returning(now)
             for loss in job.losses if is_gang or job.sample.is_service else ():
                 if loss.ended_at is None or loss.may_be_replaced or not self._is_intact(job, loss):
                     continue
                 backs_off = is_gang and returns and not job.pending and now < job.backoff_end + keep
-                keeps_turn = (backs_off or (is_gang and returns and job.waits)) and not (
-                    loss.was_held or loss.pod.node in held
-                )
+                keeps_turn = (backs_off or (is_gang and returns and job.waits)) and not loss.was_held
                 if is_gang and not (returns or job.bound):  # after its hour, it keeps nothing
                     continue
                 if not loss.is_preempted and (backs_off or now < loss.ended_at + keep):
@@ -266,7 +265,7 @@ class Reservations:
         if after is None or wait < after or self._is_paused(job):
             return False
         free = self.free_gpus(self._refusals.good_nodes(job), lambda pod: pod.priority >= job.priority)
-        taken = [each for each in shares if each.rule is not Rule.HOLD]
+        taken = [each for each in against(job, shares) if each.rule is not Rule.HOLD]
         for share in taken:
             if share.node in free:
                 free[share.node] -= share.job.gpus

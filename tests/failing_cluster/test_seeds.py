@@ -2,14 +2,15 @@
 
 import pytest
 
+from failing_cluster.choices import KEPT_CAPACITY, REFUSING_NODE
 from failing_cluster.mutations import MUTATIONS
-from failing_cluster.progress import PREEMPTION
+from failing_cluster.progress import EARNED_HOLD, PREEMPTION, STUCK_VICTIM
 from failing_cluster.run import simulate
 from failing_cluster.safety import Violation
 from support.suite.rounds import rounds
 
 
-@pytest.mark.parametrize("seed", rounds([8], ci=[3, 4, 6, 8, 9, 10]))
+@pytest.mark.parametrize("seed", rounds([1010], ci=[1002, 1003, 1006, 1007, 1010, 1012, 1015]))
 def test_no_promise_is_broken(seed):
     run = simulate(seed)
     assert run.jobs.completed > 50
@@ -21,9 +22,24 @@ def test_a_seed_gives_the_same_log_again():
     assert [(each.at, each.payload) for each in first] == [(each.at, each.payload) for each in second]
 
 
+NOTICED_IN = {
+    "no_node_is_avoided": (1003, REFUSING_NODE),
+    "a_failed_gang_keeps_no_capacity": (1003, KEPT_CAPACITY),
+    "no_pod_is_stuck": (1002, STUCK_VICTIM),
+    "no_preemption_pauses": (1012, "evictions do not die down"),
+    "namespaces_take_no_turns": (1006, EARNED_HOLD),
+    "no_gang_holds_nodes": (1015, EARNED_HOLD),
+    "no_capacity_is_kept_in_a_backoff": (1003, KEPT_CAPACITY),
+    "a_job_loses_its_place": (1015, EARNED_HOLD),
+    "a_binding_pays_for_an_eviction": (1012, "evictions do not die down"),
+}
+"""By mutation: a seed that passes with all rules, and the promise that is broken without the rule."""
+
+
 @pytest.mark.parametrize("mutation", MUTATIONS)
 def test_the_simulation_fails_without_a_rule_and_prints_its_seed(monkeypatch, mutation):
+    seed, promise = NOTICED_IN[mutation]
     MUTATIONS[mutation](monkeypatch)
-    with pytest.raises(Violation) as caught:
-        simulate(8)
-    assert "make soak ONLY=failures SEED=8 " in caught.value.__notes__[0]
+    with pytest.raises(Violation, match=promise) as caught:
+        simulate(seed)
+    assert f"make soak ONLY=failures SEED={seed} " in caught.value.__notes__[0]
