@@ -116,6 +116,8 @@ class ChoiceJudge:
         for other in self._jobs:
             if other.key in started or not other.waits or self._refusals.backs_off(other):
                 continue
+            if self._reservations.nominated_nodes(other):  # a preemptor backs off, and keeps its nodes
+                continue
             reason = self._reason_to_be_ahead(other, job, shares)
             if reason and self._places(other, pods, shares) >= other.needed:
                 raise Violation(OUT_OF_TURN, f"{job.key} passes {other.key}, which {reason}")

@@ -24,8 +24,6 @@ class Loss:
     at: int
     is_preempted: bool
     ended_at: int | None = None
-    was_held: bool = False
-    """Whether another job held its node while it was being lost."""
     may_be_replaced: bool = False
     """Whether a later Pod was bound to another node. No object tells which Pod it replaces."""
 
@@ -42,6 +40,8 @@ class JobRecord:
     bound: list[Pod] = field(default_factory=list)
     bindings: int = 0
     losses: list[Loss] = field(default_factory=list)
+    held_by_others: set[str] = field(default_factory=set)
+    """The nodes that other jobs held while it was losing a Pod, since it last got its minimum."""
     whole_since: int | None = None
     was_evicted: bool = False
     """Whether a gang has lost a Pod to an eviction or with its node since it last started."""
@@ -167,6 +167,8 @@ class JobRecords:
         is_whole = len(job.bound) >= job.sample.minimum
         if is_whole and job.whole_since is None:
             job.was_evicted = job.has_failed = False
+        if is_whole and job.whole_since is None:
+            job.held_by_others.clear()
         job.whole_since = (job.whole_since or now) if is_whole else None
         if len(job.bound) >= job.size:
             job.losses.clear()

@@ -138,10 +138,8 @@ class Reservations:
         self.nominations = {key: node for key, node in self.nominations.items() if key in pending}
         held = {(key, node) for key, hold in self.holds.items() for node in hold.nodes}
         for job in self._jobs:
-            for loss in (each for each in job.losses if each.ended_at in (None, self._objects.now)):
-                loss.was_held |= any(
-                    key != job.key and node == loss.pod.node for key, node in held | self._held
-                )
+            if any(each.ended_at in (None, self._objects.now) for each in job.losses):
+                job.held_by_others.update(node for key, node in held | self._held if key != job.key)
         self._held = held
         waiting = {job.namespace for job in self._jobs if job.waits}
         self._certain_turns = {name: at for name, at in self._certain_turns.items() if name in waiting}
@@ -229,7 +227,8 @@ class Reservations:
                 if loss.ended_at is None or loss.may_be_replaced or not self._is_intact(job, loss):
                     continue
                 backs_off = is_gang and returns and not job.pending and now < job.backoff_end + keep
-                keeps_turn = (backs_off or (is_gang and returns and job.waits)) and not loss.was_held
+                keeps_turn = backs_off or (is_gang and returns and job.waits)
+                keeps_turn = keeps_turn and loss.pod.node not in job.held_by_others
                 if is_gang and not (returns or job.bound):  # after its hour, it keeps nothing
                     continue
                 if not loss.is_preempted and (backs_off or now < loss.ended_at + keep):

@@ -119,7 +119,8 @@ def _member_in(state: State, payload: ev.Payload) -> tuple[str | None, str]:
             return payload.group, payload.pod
         case ev.PodEvicted(released=False):
             return payload.group, payload.pod
-    return None, ""
+        case _:
+            return None, ""
 
 
 def _drop_expired(state: State, at: int) -> None:
