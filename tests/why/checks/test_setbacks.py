@@ -173,7 +173,9 @@ def test_a_lost_member_with_its_own_node_and_a_spare_node_is_counted_once(staged
     cluster = staged(3).submit("red/train", 2).break_node("n0", Fault.REJECTS)
     lost = next(each.key for each in cluster.objects.on_nodes() if each.node == "n0")
     cluster.world.server.edit("Pod", lost, "status", phase="Failed")
-    assert "for a lost member on n0, n2" in texts(ask(cluster.run(15)))["roomKept"]
+    assert "replaces its Pods: n0, n2," in texts(ask(cluster.run(15)))["roomKept"]
+    cluster.submit("blue/other")
+    assert "n0, n2 is reserved for a lost member" in " ".join(texts(ask(cluster, "blue/other")).values())
 
 
 # Withheld preemptions
