@@ -8,7 +8,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Collection, Hashable, Iterator
 from functools import partial
 from heapq import merge, nsmallest
-from itertools import islice
+from itertools import chain, islice
 from typing import TypeAlias
 
 from ganger.domain.kube.policy import FAIR
@@ -74,9 +74,11 @@ class Contenders:
             else:
                 for demand in each.lines:
                     names += self._first_with(each, demand)
-        for name in sorted({*with_kept_room, *state.gpu.ahead}):  # as heads, they would hide their lines
-            if (its_class := queue.classes.class_of(name)) and (its_demand := queue.refused.demand_of(name)):
-                names += self._first_with(its_class, its_demand)
+        for name in chain(sorted(with_kept_room), state.gpu.ahead):  # as heads, they would hide their lines
+            its_class, its_demand = queue.classes.class_of(name), queue.refused.demand_of(name)
+            if its_class and its_demand and its_demand not in self._firsts:
+                self._firsts[its_demand] = self._first_with(its_class, its_demand)
+                names += self._firsts[its_demand]
         for name in state.gpu.setbacks.holds:
             of_class, demand_of_paused = queue.classes.class_of(name), queue.refused.demand_of(name)
             if of_class and demand_of_paused and self._contends(of_class, name, demand_of_paused):
@@ -169,9 +171,10 @@ class Contenders:
     def _setbacks_of(self, name: str) -> Hashable:
         """What the hold of the entity `name` depends on, beyond its demand and its wait; None if nothing."""
         state = self._state
-        if name in self._with_kept_room or name in state.gpu.ahead:
+        if name in self._with_kept_room:
             return name
-        return frozenset(each.node for each in refusals_of(state, state.queue.entities[name])) or None
+        refusing = frozenset(each.node for each in refusals_of(state, state.queue.entities[name]))
+        return (refusing, name in state.gpu.ahead) if refusing or name in state.gpu.ahead else None
 
 
 def _claimed_by(state: State, entity: Entity) -> Hashable:

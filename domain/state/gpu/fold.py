@@ -62,7 +62,7 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     elif part.jobs and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
         jobs.owner_changed(state, payload)
     if part.ahead:
-        _reorder_returning_pods(state, key if before is None else None, position, at)
+        _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
     if part.holds:
         _drop_ended_holds(state, payload, at)
     if setbacks.stuck:
@@ -77,14 +77,18 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
         pauses.drop_ended_pauses(state)
 
 
-def _reorder_returning_pods(state: State, added: str | None, position: int, at: int) -> None:
-    """Move the `added` Pod ahead if it returns, and those back whose hour is over. They keep their wait."""
+def _reorder_returning_pods(state: State, changed: str, position: int, at: int, *, is_new: bool) -> None:
+    """Move the `changed` Pod ahead if it returns, and those back whose hour is over. They keep their wait."""
     ahead, entities = state.gpu.ahead, state.queue.entities
-    has_left = {name for name in ahead if name not in entities and not jobs.is_being_bound(state, name)}
-    ended = sorted(name for name, (end, _) in ahead.items() if end <= at or name in has_left)
-    for name in ended:
+    some_end = min(ahead.values())[0] <= at
+    moved = sorted(name for name, (end, _) in ahead.items() if end <= at) if some_end else []
+    for name in moved:
         del ahead[name]
-    for name in (*ended, *({f"Pod/{added}"} & ahead.keys())):
+    if changed in ahead and changed not in entities and not jobs.is_being_bound(state, changed):
+        del ahead[changed]
+    elif changed in ahead and is_new:
+        moved.append(changed)
+    for name in moved:
         if name in entities:
             update_pod_entity(state, name, state.pods[entities[name].key], position, at)
 

@@ -142,11 +142,11 @@ def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
 
 def _started(state: State, record: JobRecord, pod: Pod, at: int | None) -> JobRecord:
     """Return `record` once `pod` is bound. Its gang has its minimum from `at`; with None, it never got it."""
-    pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod)) or record.pause
-    if pod.group is None or (pause is not None and pause is not record.pause and pause.victims):
-        record = replace(record, unpaid=pause or record.unpaid, pause=None)
+    pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
+    if pod.group is None or (pause is not None and pause.victims):
+        record = replace(record, unpaid=pause or record.pause or record.unpaid, pause=None)
     else:  # it has evicted nothing for this start, so its pause applies to its further members
-        record = replace(record, pause=pause)
+        record = replace(record, pause=pause or record.pause)
     if record.starting_wait_us is None:
         return record if record.whole_us is not None else replace(record, whole_us=at)
     return replace(
