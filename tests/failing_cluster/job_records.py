@@ -25,7 +25,10 @@ class Loss:
     is_preempted: bool
     ended_at: int | None = None
     may_be_replaced: bool = False
-    """Whether a later Pod was bound to another node. No object tells which Pod it replaces."""
+    """Whether a later Pod was bound to another node. No object tells which Pod it replaces.
+
+    Also true for a spare member that was evicted alone. In both cases, no capacity must be kept.
+    """
 
 
 @dataclass(eq=False)
@@ -152,7 +155,9 @@ class JobRecords:
                 job.bindings += 1
                 _replace_lost_pod(job, pod.node)
         for key, pod in were_bound.items():
-            self._note_loss(job, Loss(pod, now, key in pods and pods[key].is_preempted))
+            is_preempted = key in pods and pods[key].is_preempted
+            is_spare = is_preempted and job.is_gang and len(job.bound) >= job.sample.minimum
+            self._note_loss(job, Loss(pod, now, is_preempted, may_be_replaced=is_spare))
             has_failed = key in pods and pods[key].has_ended
             job.was_evicted |= job.is_gang and not has_failed
             job.has_failed |= has_failed

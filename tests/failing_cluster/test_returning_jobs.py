@@ -314,3 +314,21 @@ def test_the_new_pod_of_a_service_tries_its_old_node_first(cluster_of):  # noqa:
     crash(cluster, web)
     cluster.run(MINUTE)
     assert cluster.nodes_of(web) == ["n1"]
+
+
+def test_a_gang_has_started_although_the_binding_of_a_spare_member_failed_last(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    cluster.kubelets.break_node("n2", Fault.DENIED_LATE)
+    cluster.jobs.submit(Job("red", "elastic", 3, 8, 2, 0, DAY))
+    cluster.run(SECOND)
+    assert cluster.world.state.gpu.jobs["PodGroup/red/elastic"].whole_us is not None
+
+
+def test_the_wait_of_a_member_that_was_pending_at_the_start_counts_once(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    cluster.submit("blue/first", 2, work=5 * HOUR)
+    submitted = cluster.objects.now
+    cluster.jobs.submit(train := Job("red", "train", 3, 8, 2, 0, DAY))
+    cluster.run(6 * HOUR)
+    crash(cluster, train)
+    assert cluster.world.state.queue.entities["PodGroup/red/train"].timestamp >= submitted

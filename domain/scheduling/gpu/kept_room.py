@@ -219,11 +219,14 @@ def _gangs(state: State) -> Iterator[_Expecting]:
 
 
 def _while_assumed(state: State, name: str, before: Sequence[Vacancy]) -> Iterator[_Expecting]:
-    """A gang whose bindings may still fail keeps those of its old nodes that it is about to leave."""
+    """A gang whose bindings may still fail keeps those of its old places that it is about to leave."""
     if (root := state.group_of(name)) is not None and (record := state.gpu.jobs.get(name)) is not None:
-        taken = {pod.node for pod in state.bound_below(root.kind, root.key)}
-        left = [each for each in before if each.node not in taken and each.since_us is not None]
-        if left := [each for each in left if _can_take(state, each.node or "", each)]:
+        taken, left = Counter(pod.node for pod in state.bound_below(root.kind, root.key)), []
+        for each in before:
+            taken[each.node] -= 1
+            if taken[each.node] < 0 and each.since_us is not None and _can_take(state, each.node or "", each):
+                left.append(each)
+        if left:
             yield _Expecting(name, root.priority, left, record=record)
 
 

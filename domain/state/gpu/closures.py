@@ -56,8 +56,9 @@ def pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, is_a
             by_node[node] = replace(errors, probe=errors.probe or pod.key)
 
 
-def node_changed(state: State, node: str, at: int) -> None:
+def node_changed(state: State, node: str, at: int, *, forgets: bool) -> None:
     """The node may have been repaired, so one job may try it at once. A deleted node is forgotten."""
     by_node = state.gpu.setbacks.device_errors
     if (errors := by_node.pop(node, None)) is not None and node in state.nodes:
-        by_node[node] = replace(errors, until_us=min(errors.until_us, at))
+        times = min(errors.times, 1) if forgets else errors.times
+        by_node[node] = replace(errors, times=times, until_us=min(errors.until_us, at))

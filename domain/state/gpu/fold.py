@@ -128,7 +128,7 @@ def _reduce_for_node(
     forgets = now is None or (before.unschedulable and not now.unschedulable)
     if now is None or forgets or (now.allocatable, now.taints) != (before.allocatable, before.taints):
         refusals.node_changed(state, node, position, at, forgets=forgets)
-        closures.node_changed(state, node, at)
+        closures.node_changed(state, node, at, forgets=forgets)
 
 
 def begin_anew(state: State, at: int) -> None:

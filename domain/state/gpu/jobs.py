@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.job_indexes import JOB_NAME
+from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -95,9 +96,11 @@ def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Pa
         return
     if before.waiting_since is not None and (record := _record_or_new(state, before)) is not None:
         jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
-    if isinstance(payload, ev.PodBound) and (record := jobs.get(before.job)):  # or BindingCompleted
+    # The last answer to the bindings of a gang can be the refusal of a member above its minimum.
+    is_answer = isinstance(payload, ev.PodBound) or (before.pod.group and type(payload) is ev.BindingFailed)
+    if is_answer and (record := jobs.get(before.job)):
         if has_started(state, state.entity_name(before.pod)):
-            jobs[before.job] = _started(state, record, before.pod, at)
+            jobs[before.job] = _started(state, record, before.pod, at, is_whole=True)
     elif isinstance(payload, ev.PodEvicted) and (record := _record_or_new(state, before)):
         if payload.released:
             jobs[before.job] = replace(record, lost_us=None, is_released=True)
@@ -140,8 +143,8 @@ def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
     )
 
 
-def _started(state: State, record: JobRecord, pod: Pod, at: int | None) -> JobRecord:
-    """Return `record` once `pod` is bound. Its gang has its minimum from `at`; with None, it never got it."""
+def _started(state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool) -> JobRecord:
+    """Return `record` once `pod` is bound. Unless `is_whole`, its gang has never got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
     if pod.group is None or (pause is not None and pause.victims):
         record = replace(record, unpaid=pause or record.pause or record.unpaid, pause=None)
@@ -153,7 +156,8 @@ def _started(state: State, record: JobRecord, pod: Pod, at: int | None) -> JobRe
         record,
         waited_us=record.starting_wait_us,
         starting_wait_us=None,
-        whole_us=at,
+        started_us=at,
+        whole_us=at if is_whole else None,
         lacking=record.lacking if pod.group is None else 0,
         is_disrupted=False,
         held_by_others=(),
@@ -176,7 +180,7 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         counted = failed_pods(state.read_objects, f"Job/{pod.namespace}/{name}") if not record.failures else 0
         record = replace(record, failures=max(record.failures, counted) + 1)
     if before.node is not None and pod.group is not None and record.starting_wait_us is not None:
-        record = record if record.is_released else _started(state, record, pod, None)
+        record = record if record.is_released else _started(state, record, pod, at, is_whole=False)
     if before.node is not None and not record.is_released:
         begins = pod.started_us, pod.started_us if pod.group is None else record.whole_us
         if all(has_run_properly(each, at) for each in begins):
@@ -186,7 +190,8 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
-        record = _noting_holds(state, record, before)
+        if pod.disruption is None or pod.disruption.reason != PREEMPTED:
+            record = _noting_holds(state, record, before)
         if pod.group is not None and pod.disruption is not None:
             record = replace(record, is_disrupted=True)
     jobs[before.job] = record
@@ -222,9 +227,11 @@ def kept_wait(state: State, entity: Entity, newest: Pod, at: int) -> int:
     """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
     if entity.is_pod:
         return state.gpu.ahead.get(entity.name, (0, 0))[1]
-    if (record := record_of(state, newest)) is None:
+    record = record_of(state, newest)
+    if record is None or not record.lacking or not (record.is_disrupted or is_returning(record, at)):
         return 0
-    return record.waited_us if record.lacking and (record.is_disrupted or is_returning(record, at)) else 0
+    counted = max(record.started_us - newest.created_us, 0)  # a Pod that was pending then has its own wait
+    return max(record.waited_us - counted, 0)
 
 
 def goes_first_in_namespace(state: State, entity: Entity) -> bool:

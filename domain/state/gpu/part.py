@@ -195,7 +195,8 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
     owner: str
     revision: str = ""
     waited_us: int = 0
-    """How long it had waited when it last started."""
+    """How long it had waited when it last started, which was at `started_us`."""
+    started_us: int = 0
     starting_wait_us: int | None = None
     """The same for a start whose bindings are not confirmed yet."""
     whole_us: int | None = None
