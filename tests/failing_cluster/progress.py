@@ -125,7 +125,8 @@ class ProgressJudge:
             teams.add((job.namespace, job.priority))
 
     def _fits_free_capacity(self, job: JobRecord, reserved: Sequence[Share]) -> bool:
-        nodes = self._refusals.good_nodes(job, with_retries=job.key not in self._reservations.holds)
+        has_other_nodes = job.key in self._reservations.holds or self._reservations.nominated_nodes(job)
+        nodes = self._refusals.good_nodes(job, with_retries=not has_other_nodes)
         return places(self._reservations.free_gpus(nodes), job, reserved) >= job.needed
 
     def _fits_by_preemption(self, job: JobRecord, reserved: Sequence[Share]) -> bool:

@@ -146,9 +146,9 @@ def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
 def _started(state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool) -> JobRecord:
     """Return `record` once `pod` is bound. Unless `is_whole`, its gang has never got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
-    if pod.group is None or (pause is not None and pause.victims):
-        record = replace(record, unpaid=pause or record.pause or record.unpaid, pause=None)
-    else:  # it has evicted nothing for this start, so its pause applies to its further members
+    if pause is not None and pause.victims:
+        record = replace(record, unpaid=pause, pause=None)
+    else:  # it has evicted nothing for this start, so its pause applies to its further Pods
         record = replace(record, pause=pause or record.pause)
     if record.starting_wait_us is None:
         return record if record.whole_us is not None else replace(record, whole_us=at)

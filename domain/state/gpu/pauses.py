@@ -22,7 +22,7 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
     preemptions = state.gpu.setbacks.preemptions
     own = preemptions.get(entity.name)
     if own is None and state.gpu.jobs and (record := state.gpu.jobs.get(job_of_entity(state, entity))):
-        has_paid = not entity.is_pod and has_run_properly(record.whole_us, state.at)
+        has_paid = has_run_properly(record.whole_us, state.at)
         own = None if has_paid else record.pause  # its earlier Pods had evicted, and lost their nodes again
     if not preemptions or (job := _controller(state, entity)) is None:
         return own

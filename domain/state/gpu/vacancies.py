@@ -18,7 +18,7 @@ from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
-from ganger.domain.state.gpu.jobs import backoff_of, end_of_return
+from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, owner_of, will_replace
@@ -202,6 +202,8 @@ def _after_failed_binding(state: State, name: str, found: Vacancies, was: _Bound
     root = state.group_of(name)
     if root is None or not state.has_bound(root):
         return Vacancies(found.before_binding)
+    if state.has_minimum(root) and not is_being_bound(state, name):  # it was a spare member
+        return replace(found, expected=found.before_binding or found.expected, before_binding=())
     # A repeated refusal keeps the capacity no longer than the first.
     since = at if found.short_us is None else found.short_us
     return replace(found, expected=(*found.expected, vacancy_of(state, was.pod, was.shape, was.node, since)))
