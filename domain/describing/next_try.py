@@ -111,7 +111,9 @@ def _because(state: State, first: Entity, second: Entity, holders: Container[str
         if used != own:
             return f"its namespace uses {so_many(used, 'GPU')}{where}, this namespace uses {own}"
         return "its namespace uses as many GPUs, and the next job there is older"
-    if first.gpus != second.gpus:
+    if first.is_first_in_namespace != second.is_first_in_namespace:
+        return "replaces a lost Pod"
+    if first.gpus != second.gpus and not first.is_first_in_namespace:
         return f"requests {so_many(first.gpus, 'GPU')}, this one {second.gpus}"
     if first.timestamp != second.timestamp:
         return f"queued at {rfc3339_micro(first.timestamp)}, this one at {rfc3339_micro(second.timestamp)}"

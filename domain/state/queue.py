@@ -128,7 +128,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
       Only set where ganger schedules a real cluster, or under the policy `gpu`.
     - `gpus`: the GPUs that its pending Pods request; 0 without the policy `gpu`, or with the order `oldest`.
-      It is -1 for a single Pod that goes first in its namespace, since it replaces a lost one.
+    - `is_first_in_namespace`: it is a single Pod that replaces a lost one, under the order `fair`.
     """
 
     name: str
@@ -154,6 +154,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     is_short: bool = False
     gpus: int = 0
     admitted_us: int | None = None
+    is_first_in_namespace: bool = False
 
     @property
     def kind(self) -> str:
@@ -182,7 +183,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     def order(self) -> SortKey:
         """The sort key in the active lane."""
         _, namespace, name = self.name.split("/", 2)
-        rank = -self.priority, not self.is_short, self.gpus
+        rank = -self.priority, not self.is_short, -1 if self.is_first_in_namespace else self.gpus
         return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
 
 

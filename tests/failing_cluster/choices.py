@@ -23,6 +23,12 @@ NEEDLESS_VICTIM = "a victim could have been spared"
 BROKEN_BUDGET = "a disruption budget could have been kept"
 
 
+def _is_bound_in_part(job: JobRecord, turn: Turn) -> bool:
+    """Return whether a binding of the gang `job` has failed in `turn`, after its dry run had passed."""
+    keys = {pod.key for pod in job.pending}
+    return job.is_gang and any(each.pod in keys and not each.is_dry for each in turn.refused)
+
+
 class ChoiceJudge:
     def __init__(
         self,
@@ -62,7 +68,8 @@ class ChoiceJudge:
         for key, pods in started.items():
             job = self._jobs.by_key[key]
             self._judge_reserved(job, pods, owed, shares)
-            self._judge_reserved(job, pods, held, shares)
+            if not _is_bound_in_part(job, turn):  # else its other members go before the holders
+                self._judge_reserved(job, pods, held, shares)
             if not turn.refused:  # else capacity was taken for a moment, which no object shows
                 self._judge_nodes(job, pods, shares)
                 self._judge_order(job, started, shares)
@@ -170,6 +177,10 @@ class ChoiceJudge:
         ):
             return
         shares = [each for each in shares if each.job is not job]
+        new = (each for each in shares if each.rule is Rule.NOMINATION and each not in self._before)
+        taken = {each.node for each in new if each.job.priority > job.priority}
+        if any(pod.node in taken for pod in victims):  # a higher priority has taken over in this turn
+            return
         lower = [pod for pod in self._objects.on_nodes() if pod.priority < job.priority]
         ending = [pod for pod in lower if pod.grace_end is not None and not self._jobs.is_stuck(pod)]
         # Single Pods choose their victims one after the other, so only all victims together can be needless.
@@ -187,7 +198,8 @@ class ChoiceJudge:
         """Return the sets of `victims` that could be spared: a Pod, or a gang that is evicted entirely."""
         units = defaultdict(list)
         for pod in victims:
-            is_whole = pod.minimum > 1 and not any(
+            owner = self._jobs.by_key.get(pod.job)  # without its index 0, a gang lacks even a minimum of 1
+            is_whole = (pod.minimum > 1 or (owner is not None and owner.is_gang)) and not any(
                 each.is_active and each.node for each in self._objects.by_job()[pod.job]
             )
             units[pod.job if is_whole else pod.key].append(pod)

@@ -141,6 +141,9 @@ class JobRecords:
         """Count the Pod as lost, since other members may have been bound."""
         if (job := self.by_key.get(pod.job)) and job.is_gang:
             now = self._objects.now
+            if any(each.is_active and each.node for each in self._objects.by_job()[pod.job]):
+                for each in job.losses:  # the refused member has left one of these places
+                    each.may_be_replaced = True
             job.losses = [each for each in job.losses if (each.pod.key, each.pod.node) != (pod.key, node)]
             job.losses.append(Loss(pod._replace(node=node), now, False, now, may_be_replaced=True))
 

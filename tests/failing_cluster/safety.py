@@ -137,6 +137,7 @@ class SafetyJudge:
         """After each eviction in vain, a job pauses twice as long, from a minute up to a day."""
         now, before = self._objects.now, self._unpaid.get(job, _Unpaid(0, -1, 0, 0))
         if before.at == now:
+            self._unpaid[job] = before._replace(cleared_at=min(before.cleared_at, cleared_at))
             return
         active = [pod for pod in self._objects.by_job()[job] if pod.is_active]
         in_vain = before.times - (len(active) - active[0].minimum)  # further Pods need victims of their own

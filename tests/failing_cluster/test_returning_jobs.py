@@ -6,6 +6,7 @@ from failing_cluster.jobs import Job
 from failing_cluster.kubelets import Fault
 from failing_cluster.objects import DAY, HOUR, MINUTE
 from failing_cluster.test_situations import cluster_of  # noqa: F401
+from ganger.domain.describing.next_try import _because
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
@@ -13,6 +14,7 @@ from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
+from ganger.why.next_steps.adding import with_next_steps
 
 
 @pytest.fixture
@@ -334,3 +336,43 @@ def test_the_wait_of_a_member_that_was_pending_at_the_start_counts_once(cluster_
     cluster.run(6 * HOUR)
     crash(cluster, train)
     assert cluster.world.state.queue.entities["PodGroup/red/train"].timestamp >= submitted
+
+
+def test_a_preemptor_starts_on_free_capacity_instead_of_waiting_for_its_victim(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    web = cluster.submit("red/web", priority=100, is_service=True, grace_s=5)
+    other = cluster.submit("green/other", priority=100, grace_s=5)
+    cluster.submit("blue/low", grace_s=300)
+    cluster.kubelets.drain("n0")
+    cluster.run(10 * SECOND)
+    cluster.jobs.delete(other)
+    cluster.run(20 * SECOND)
+    assert cluster.nodes_of(web) == ["n1"]
+
+
+def test_the_queue_says_why_the_replacement_of_a_lost_pod_is_ahead(cluster_of):  # noqa: F811
+    cluster = cluster_of(1)
+    cluster.submit("red/evicted", grace_s=5)
+    cluster.submit("red/small", gpus=1)
+    cluster.submit("blue/urgent", priority=100)
+    cluster.run(MINUTE)
+    evicted, small = sorted(cluster.world.state.queue.entities.values(), key=lambda each: each.name)
+    assert _because(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
+
+
+def test_a_job_behind_kept_capacity_is_told_to_wait(cluster):
+    crash(cluster, cluster.train)
+    case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.of("Job/blue/small"))
+    (step,) = with_next_steps(case, findings_of(case))[0].remedies
+    assert step.phrase[0].startswith("wait until the reservation expires")
+
+
+def test_a_gang_that_has_its_minimum_does_not_keep_a_pod_from_its_hold(cluster_of):  # noqa: F811
+    cluster = cluster_of(2, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
+    cluster.jobs.submit(Job("blue", "elastic", 2, 8, 1, 0, DAY))
+    cluster.run(MINUTE)
+    cluster.submit("red/urgent", priority=100)
+    cluster.run(5 * MINUTE)
+    cluster.submit("blue/later")
+    cluster.run(20 * MINUTE)
+    assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/blue/later"]

@@ -54,15 +54,17 @@ def without_job(cluster, job):
 @settings(max_examples=rounds(15, ci=100), deadline=None)
 @given(busy_clusters(waiting=(1, 2, 5, 12)))
 @example(BusyCluster(299, waiting=1))  # the Pods of a Job in Kueue fit only in turn
+@example(BusyCluster(16138, waiting=5))  # only a search finds that its Pods can run in turn
 def test_the_newest_waiting_job_gets_the_verdict_and_the_cause_of_why(cluster):
     job = cluster.waiting[-1]
-    before = answer(cluster.objects, job.subject)
+    before = answer(cluster.objects, job.subject, forks=200)
     others, written = without_job(cluster, job)
     after = submitted(others, written)
     assert (before.started, after.starts) == (False, False)
     assert after.findings[0].code == before.findings[0].code
-    if before.findings[0].agrees is not False:  # else `why` gives no outlook, since the scheduler disagrees
-        assert after.findings[0].summary in before.findings[0].summary  # that also says if it waits its turn
+    # `why` also says if the job waits its turn, but gives no outlook if the scheduler disagrees.
+    shorter, longer = (before, after) if before.findings[0].agrees is False else (after, before)
+    assert shorter.findings[0].summary in longer.findings[0].summary
 
 
 WITHOUT_TEMPLATES = {"Workflow.argoproj.io"}

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Hashable, Iterator
 from functools import partial
 from heapq import merge, nsmallest
 from itertools import chain, islice
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
@@ -20,6 +20,8 @@ from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
 """Whether an entity need not be looked at, and neither the later entities of its class and `Part`."""
+
+_NEEDS_NO_HOLD: Final = "needs no hold"
 
 
 def begin_of_hold(state: State, entity: Entity) -> int | None:
@@ -171,8 +173,9 @@ class Contenders:
     def _setbacks_of(self, name: str) -> Hashable:
         """What the hold of the entity `name` depends on, beyond its demand and its wait; None if nothing."""
         state = self._state
-        if name in self._with_kept_room:
-            return name
+        root = state.group_of(name)
+        if name in self._with_kept_room or (root is not None and state.has_minimum(root)):
+            return _NEEDS_NO_HOLD
         refusing = frozenset(each.node for each in refusals_of(state, state.queue.entities[name]))
         return (refusing, name in state.gpu.ahead) if refusing or name in state.gpu.ahead else None
 

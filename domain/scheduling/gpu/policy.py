@@ -90,7 +90,8 @@ class GpuRules(Policy):
             return ()
         last = tried_last(state, entity)
         avoided = [last[best:] for best in range(len(last))]
-        if own := own.difference(last):
+        is_nominated = any(pod.nominated for pod in state.pending_of(entity))  # it has chosen its nodes
+        if not is_nominated and (own := own.difference(last)):
             avoided.insert(0, [node for node in state.nodes.names() if node not in own])
         blames_nodes = not may_be_denied_anywhere(refusals_of(state, entity))
         return [GpuRules(state, nodes, is_worth_victims=blames_nodes) for nodes in avoided]

@@ -123,6 +123,11 @@ def is_being_bound(state: State, name: str) -> bool:
     return bool(state.assumed) and any(pod in state.assumed for pod in (bound if leaves else [key]))
 
 
+def is_victim(pod: Pod) -> bool:
+    """Return whether the scheduler has evicted `pod`. Then its capacity is meant for the preemptor."""
+    return pod.disruption is not None and pod.disruption.reason == PREEMPTED
+
+
 def _is_active(state: State, pod: Pod) -> bool:
     return not (pod.terminal or is_told_to_stop(state, pod))
 
@@ -190,7 +195,7 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
-        if pod.disruption is None or pod.disruption.reason != PREEMPTED:
+        if not is_victim(pod):
             record = _noting_holds(state, record, before)
         if pod.group is not None and pod.disruption is not None:
             record = replace(record, is_disrupted=True)

@@ -14,11 +14,10 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
-from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound
+from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound, is_victim
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of, owner_of, will_replace
@@ -49,7 +48,7 @@ def reduce_noting_vacancies(
         # it was preempted, or its binding has failed.
         if service and was and not now:
             is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
-            if is_ours and not _is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
+            if is_ours and not is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
                 services.replica_lost(state, service, vacancy_of(state, was.pod, was.shape, was.node, at), at)
         elif now and not was:
             services.replica_bound(state, str(now.pod.service), now.pod, at)
@@ -180,17 +179,12 @@ def _on_node(state: State, pod: Pod | None) -> _BoundMember | None:
     return _BoundMember(pod, pod.node, pod.deletion is not None, state.shape_of(pod))
 
 
-def _is_victim(pod: Pod) -> bool:
-    """Whether the scheduler has evicted `pod`. Then its capacity is meant for the preemptor."""
-    return pod.disruption is not None and pod.disruption.reason == PREEMPTED
-
-
 def vacancy_of(state: State, member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
     """The Job of an operator's job is no controller here, since the operator makes a deleted Job again."""
     shape, owner = _without_pod_rules(shape), owner_of(state.read_objects, member)
     controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
-    return Vacancy(group, member.key, node, shape, since, controller, priority, _is_victim(member), owner)
+    return Vacancy(group, member.key, node, shape, since, controller, priority, is_victim(member), owner)
 
 
 def _without_pod_rules(shape: PodShape) -> PodShape:
@@ -218,7 +212,7 @@ def _after_leaving(
         if own and own[0].is_preempted and _has_running_member(state, group):  # the gang goes on without it
             return replace(found, expected=tuple(each for each in found.expected if each not in own))
         expected = (
-            replace(each, since_us=at, is_preempted=_is_victim(pod)) if each in own else each
+            replace(each, since_us=at, is_preempted=is_victim(pod)) if each in own else each
             for each in found.expected
         )
         return replace(found, expected=tuple(expected))

@@ -24,8 +24,7 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
         entity.timestamp = at  # its wait counts from the removal of its last gate
     entity.gate = gate
     entity.gpus = gpus if policy is not None and policy.order != OLDEST else 0
-    if goes_first_in_namespace(state, entity):
-        entity.gpus = -1
+    entity.is_first_in_namespace = goes_first_in_namespace(state, entity)
 
 
 def date_back(state: State, entity: Entity, root: Group | None, newest: Pod, at: int) -> None:

@@ -27,7 +27,7 @@ from ganger.domain.state.stored_manifests import Specs
 FORMAT = 18
 """The version of the encoded form. Snapshots with another version are not used."""
 
-LAYOUT_DIGEST = "e141407f12b8d1e3"
+LAYOUT_DIGEST = "61cd0e4c5f1f080b"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)

@@ -20,6 +20,7 @@ from ganger.why.checks.common.operators import logs_of
 from ganger.why.checks.common.program_logs import checking_program, log_step, program_of, unless_settled
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
+_AWAIT_RESERVATION: Final = "wait until the reservation expires or the job that uses it ends; or add nodes"
 _IN_LOG: Final = ""
 """The step is to read the log of the program that acts next."""
 _VICTIMS: Final = "if the preempted Pods do not end, check their nodes and their finalizers"
@@ -84,6 +85,8 @@ def step_for(case: Case, finding: Finding) -> Remedy:
         when = unless_settled(case, finding.said, "if it goes on failing, ")
         phrase = (f"{when}correct the readiness probe of ", pod, ", or its image")
         return Remedy(kind="fixProbe", phrase=phrase, commands=(logs_of(pod),))
+    if finding.code == Code.SCHEDULING_HELD_FOR_ANOTHER and finding.status is Effect.WAITS:
+        return Remedy(kind="nextStep", phrase=(_AWAIT_RESERVATION,))
     when = unless_settled(case, finding.said) if finding.status is Effect.WAITS else ""
     if text := STEPS.get(finding.code):
         return Remedy(

@@ -233,9 +233,10 @@ def test_whatif_says_whether_a_job_would_start(folder):
         assert agent.ask("pending")["total"] == 0
     assert (alone["namespace"], alone["starts"], with_node["starts"]) == ("ml", False, True)
     assert alone["findings"][0]["code"] == "scheduling.resources"
-    smaller, *others = alone["wouldHelp"]
+    smaller, more_nodes, fewer_gpus = alone["wouldHelp"]
     assert smaller["change"].startswith("lower parallelism of Job new from 2 to 1")
-    assert {"change": "add a node like n", "proved": True} in others
+    assert more_nodes == {"change": "add a node like n", "proved": True}
+    assert fewer_gpus["change"].startswith("lower the request for nvidia.com/gpu from 8 to 4")
 
 
 def test_quota_for_a_namespace_has_its_queues_and_those_above(folder):

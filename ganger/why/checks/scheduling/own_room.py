@@ -103,7 +103,8 @@ def _without_return(case: Case, name: str) -> Iterator[Finding]:
         return
     if (end := end_of_return(record)) is not None and end <= case.now:
         run = f"it has not run for {duration(PROPER_RUN_US)} since it lost Pods at {rfc3339(end - RETURN_US)}"
-        rule = f"without such a run, a gang keeps its nodes and its wait for {duration(RETURN_US)}"
+        kept = "its nodes" if record.is_disrupted else "its nodes and its wait"
+        rule = f"without such a run, a gang keeps {kept} for {duration(RETURN_US)}"
         yield _finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
 
 
