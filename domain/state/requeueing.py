@@ -99,7 +99,7 @@ def update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int)
     entity.arrival = pod.arrival
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
-    date_back(state, entity, None, pod, at)
+    date_back(state, entity, None, pod)
     state.queue.put(entity)
 
 
@@ -121,7 +121,7 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
     entity.arrival = oldest.arrival
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
-    date_back(state, entity, root, state.pods[next(reversed(waiting.pending))], at)
+    date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
     favours_short_gangs = bool(state.schedules) or state.queue.by_demand
     entity.is_short = favours_short_gangs and root is not None and state.is_short(root)
     # 3. Track since when its tree has had no root.

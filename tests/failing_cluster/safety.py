@@ -32,6 +32,8 @@ class _Unpaid(NamedTuple):
     cleared_at: int
     """The end of the grace period of its first victim."""
     lost_after: int
+    is_bound_in_part: bool = False
+    """A node has refused a member after that eviction, while others were bound. It needs a further victim."""
 
 
 class SafetyJudge:
@@ -105,6 +107,8 @@ class SafetyJudge:
         for pod in (objects.pod(each.pod) for each in requests if each.is_accepted):
             if (unpaid := self._unpaid.get(pod.job)) and objects.now == unpaid.cleared_at:
                 self._unpaid[pod.job] = unpaid._replace(lost_after=objects.now)
+            if pod.minimum > 1 and pod.job in refused and pod.job in self._unpaid:
+                self._unpaid[pod.job] = self._unpaid[pod.job]._replace(is_bound_in_part=True)
             if (free := objects.free_gpus(pod.node)) < 0:
                 raise Violation("overbooked", f"with {pod.key}, {pod.node} lacks {-free} GPUs")
             members = objects.by_job()[pod.job]
@@ -140,6 +144,9 @@ class SafetyJudge:
             self._unpaid[job] = before._replace(cleared_at=min(before.cleared_at, cleared_at))
             return
         active = [pod for pod in self._objects.by_job()[job] if pod.is_active]
+        if before.is_bound_in_part and any(pod.node for pod in active):
+            self._unpaid[job] = _Unpaid(before.times, now, cleared_at, now)
+            return
         in_vain = before.times - (len(active) - active[0].minimum)  # further Pods need victims of their own
         if in_vain > 0 and now - before.lost_after < min(MINUTE << (in_vain - 1), DAY):
             details = (

@@ -376,3 +376,18 @@ def test_a_gang_that_has_its_minimum_does_not_keep_a_pod_from_its_hold(cluster_o
     cluster.submit("blue/later")
     cluster.run(20 * MINUTE)
     assert [each.entity[:14] for each in cluster.told(ev.NodesHeld)] == ["Pod/blue/later"]
+
+
+def test_a_failed_binding_after_its_hour_does_not_end_the_kept_wait_of_a_gang(cluster_of):  # noqa: F811
+    cluster = cluster_of(2, hold_for_lost_member_us=None)
+    cluster.submit("blue/first", 2, work=5 * HOUR)
+    train = cluster.submit("red/train", 2)
+    cluster.run(6 * HOUR)
+    crash(cluster, train)
+    cluster.submit("green/urgent", 2, priority=100, work=2 * HOUR)
+    cluster.run(HOUR)
+    before = cluster.world.state.queue.entities["PodGroup/red/train"].timestamp
+    cluster.kubelets.break_node("n0", Fault.DENIED)
+    cluster.run(2 * HOUR)
+    assert cluster.told(ev.BindingFailed)
+    assert cluster.world.state.queue.entities["PodGroup/red/train"].timestamp == before

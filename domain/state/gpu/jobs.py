@@ -228,12 +228,14 @@ def _single_pod_added(state: State, pod: Pod, at: int) -> None:
         part.jobs[job_of(state, pod)] = replace(record, lacking=record.lacking - 1 if end and at < end else 0)
 
 
-def kept_wait(state: State, entity: Entity, newest: Pod, at: int) -> int:
+def kept_wait(state: State, entity: Entity, newest: Pod) -> int:
     """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
     if entity.is_pod:
         return state.gpu.ahead.get(entity.name, (0, 0))[1]
     record = record_of(state, newest)
-    if record is None or not record.lacking or not (record.is_disrupted or is_returning(record, at)):
+    if record is None or not record.lacking:
+        return 0
+    if not (record.is_disrupted or is_returning(record, newest.created_us)):
         return 0
     counted = max(record.started_us - newest.created_us, 0)  # a Pod that was pending then has its own wait
     return max(record.waited_us - counted, 0)

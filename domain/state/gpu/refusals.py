@@ -68,7 +68,7 @@ def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position
     is_at_fault = len(refusals) > _NODES_AT_FAULT
     if entity.verdict is LastOutcome.ERROR and not is_at_fault:  # the failed binding has reset its wait
         newest = max(state.pending_of(entity), key=lambda pod: pod.created_us)
-        entity.timestamp = min(entity.timestamp, newest.created_us - kept_wait(state, entity, newest, at))
+        entity.timestamp = min(entity.timestamp, newest.created_us - kept_wait(state, entity, newest))
     times = sum(each.times for each in refusals) if is_at_fault else refusals[-1].times
     entity.verdict, entity.changed = LastOutcome.ERROR, position
     backoff = min(max(times - 1, 0 if entity.is_short else 1) * SECOND, LONGEST_BACKOFF_US)

@@ -27,13 +27,13 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
     entity.is_first_in_namespace = goes_first_in_namespace(state, entity)
 
 
-def date_back(state: State, entity: Entity, root: Group | None, newest: Pod, at: int) -> None:
+def date_back(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:
     """Set the times of `entity`. Of its pending Pods, `newest` came into the log last."""
     wait = newest.wait
     entity.admitted_us = None
     if state.policy is None or entity.gate is not None:
         return
-    if state.gpu.jobs and not (wait and wait.admitted) and (waited := kept_wait(state, entity, newest, at)):
+    if state.gpu.jobs and not (wait and wait.admitted) and (waited := kept_wait(state, entity, newest)):
         entity.timestamp = min(entity.timestamp, _since(newest) - waited)
     if wait is None:
         return
