@@ -54,6 +54,8 @@ class SafetyJudge:
         """Judge the requests since the last call. The kubelets must not have acted on them yet."""
         requests, self._server.binding_requests = self._server.binding_requests, []
         victims, self._server.deleted = self._server.deleted, []
+        passed = [*self._dry_runs.items()]  # a preemptor can evict, and then try another node in this turn
+        passed += ((each.pod, each.node) for each in requests if each.is_accepted and each.is_dry)
         for request in requests:
             if not request.is_accepted and (pod := self._objects.pod(request.pod)):
                 self._note_refusal(pod.job)
@@ -64,7 +66,7 @@ class SafetyJudge:
         self._judge_bindings([each for each in requests if not each.is_dry], set(map(key_of, victims)))
         by_preemptor = defaultdict(list)
         for victim in map(read_pod, victims):
-            by_preemptor[self._judge_eviction(victim)].append(victim)
+            by_preemptor[self._judge_eviction(victim, passed)].append(victim)
         bound = [self._objects.pod(each.pod) for each in requests if each.is_accepted and not each.is_dry]
         return Turn(bound, [each for each in requests if not each.is_accepted], by_preemptor)
 
@@ -116,13 +118,12 @@ class SafetyJudge:
             if placed < pod.minimum and pod.job not in refused:
                 raise Violation("below the minimum", f"{pod.job} got {placed} of {pod.minimum} Pods")
 
-    def _judge_eviction(self, victim: Pod) -> str:
+    def _judge_eviction(self, victim: Pod, dry_runs: list[tuple[str, str]]) -> str:
         """Return the job of the preemptor, which has passed a dry run on a node of the victim's job."""
         objects = self._objects
         nodes = {victim.node, *(each.node for each in objects.by_job().get(victim.job, ()))}
         # A victim without a node was about to be bound, to a node that no object shows.
-        dry_runs = reversed(self._dry_runs.items())
-        tried = (objects.pod(key) for key, node in dry_runs if node in nodes or victim.node is None)
+        tried = (objects.pod(key) for key, node in reversed(dry_runs) if node in nodes or victim.node is None)
         preemptor = next((each.job for each in tried if each and each.priority > victim.priority), None)
         if preemptor is None:
             raise Violation("evicted for no higher priority", f"{victim.key} on {victim.node}")
