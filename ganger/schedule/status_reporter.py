@@ -355,6 +355,8 @@ def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
             "Other jobs of its priority or less cannot take the capacity that it needs there, "
             "unless their deadline comes before that capacity is expected to be free."
         )
+    if reservation.return_end_us is not None:  # more Pods can fail, which changes the nodes and the time
+        return _KEPT, "Reserving capacity for each Pod that this gang loses, while its owner replaces it."
     is_lost = reservation.purpose is Purpose.LOST_MEMBER
     whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"
     if reservation.entity in state.gpu.lost_replicas:

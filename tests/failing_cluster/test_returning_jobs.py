@@ -14,7 +14,8 @@ from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
-from ganger.why.next_steps.adding import with_next_steps
+from ganger.why.counterfactuals.search_budget import SearchBudget
+from ganger.why.question import why_job
 
 
 @pytest.fixture
@@ -360,13 +361,6 @@ def test_the_queue_says_why_the_replacement_of_a_lost_pod_is_ahead(cluster_of): 
     assert _because(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
 
 
-def test_a_job_behind_kept_capacity_is_told_to_wait(cluster):
-    crash(cluster, cluster.train)
-    case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.of("Job/blue/small"))
-    (step,) = with_next_steps(case, findings_of(case))[0].remedies
-    assert step.phrase[0].startswith("wait until the reservation expires")
-
-
 def test_a_gang_that_has_its_minimum_does_not_keep_a_pod_from_its_hold(cluster_of):  # noqa: F811
     cluster = cluster_of(2, hold_after_us=10 * MINUTE, hold_factor_millionths=0)
     cluster.jobs.submit(Job("blue", "elastic", 2, 8, 1, 0, DAY))
@@ -391,3 +385,89 @@ def test_a_failed_binding_after_its_hour_does_not_end_the_kept_wait_of_a_gang(cl
     cluster.run(2 * HOUR)
     assert cluster.told(ev.BindingFailed)
     assert cluster.world.state.queue.entities["PodGroup/red/train"].timestamp == before
+
+
+def test_a_gang_keeps_its_nodes_while_one_of_its_pods_terminates(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    train = cluster.submit("red/train", 2, grace_s=300, replaces_terminating=False)
+    cluster.submit("blue/small", gpus=1)
+    cluster.run(HOUR)
+    evicted, other = cluster.jobs.working(train)
+    cluster.objects.server.delete_pod(evicted.key)
+    cluster.jobs.fail([other])
+    cluster.run(6 * MINUTE)
+    assert runs(cluster, train)
+
+
+def test_failures_that_the_status_ignores_still_count_after_a_suspension(cluster):
+    crash(cluster, cluster.train)
+    cluster.objects.server.edit("Job", "red/train", "status", failed=0)  # as a podFailurePolicy does
+    cluster.jobs.delete(cluster.small)
+    cluster.run(HOUR)
+    cluster.jobs.suspend(cluster.train)
+    cluster.run(HOUR)
+    cluster.jobs.resume(cluster.train)
+    cluster.run(HOUR)
+    cluster.objects.server.edit("Pod", cluster.jobs.working(cluster.train)[0].key, "status", phase="Failed")
+    cluster.world.settle()
+    assert cluster.world.state.gpu.jobs["PodGroup/red/train"].failures == 6
+    cluster.jobs.delete(cluster.train)
+    cluster.run(0)
+    assert not cluster.world.state.gpu.failures
+
+
+def test_a_pod_on_a_deleted_node_does_not_count_toward_the_minimum(cluster_of):  # noqa: F811
+    cluster = cluster_of(3)
+    train = cluster.submit("red/train", 3)
+    cluster.run(HOUR)
+    cluster.kubelets.delete_node("n0")
+    cluster.jobs.fail([each for each in cluster.jobs.working(train) if each.node != "n0"])
+    cluster.run(5 * MINUTE)
+    assert cluster.nodes_of(train) == []
+
+
+def answer(cluster, job):
+    ref, budget = Ref.of(f"Job/{job.key}"), SearchBudget(200)
+    return why_job(cluster.world.cluster, ref, now=cluster.objects.now, budget=budget)
+
+
+def delete_pods(cluster, job):
+    for each in cluster.jobs.working(job):
+        cluster.objects.server.delete_pod(each.key)
+    cluster.run(MINUTE)
+
+
+def test_a_job_behind_kept_capacity_is_told_to_wait(cluster):
+    crash(cluster, cluster.train)
+    told = answer(cluster, cluster.small)
+    assert told.would_help[0].change.startswith("wait until the reservation expires")
+    assert f"until {rfc3339(cluster.objects.now + HOUR)} if its new Pods wait" in told.findings[0].text
+
+
+def test_a_gang_in_its_backoff_is_told_what_it_lost_and_to_wait(cluster):
+    delete_pods(cluster, cluster.train)
+    told = answer(cluster, cluster.train)
+    assert "it has lost 5 Pods on n[0-4]" in told.findings[0].text
+    assert "there is room on the nodes for its 5 Pods" in [each.summary for each in told.findings]
+    assert [each.change for each in told.would_help] == ["wait for the backoff of the Job controller"]
+
+
+def test_the_search_for_another_job_works_while_a_gang_has_no_pods(cluster):
+    cluster.kubelets.add_node("n5")
+    huge = cluster.submit("green/huge", 7)
+    delete_pods(cluster, cluster.train)
+    assert any(each.proved for each in answer(cluster, huge).would_help)
+    assert "a fault of ganger" not in repr(answer(cluster, huge))
+
+
+def test_a_gang_can_wait_for_its_own_terminating_pod(cluster_of):  # noqa: F811
+    cluster = cluster_of(2)
+    train = cluster.submit("red/train", 2, grace_s=300)
+    cluster.submit("blue/small", gpus=1)
+    evicted, other = cluster.jobs.working(train)
+    cluster.objects.server.delete_pod(evicted.key)
+    cluster.jobs.fail([other])
+    cluster.run(MINUTE)
+    told = answer(cluster, train)
+    assert told.would_help[0].change == "wait until its own terminating Pods have ended"
+    assert "its 2 Pods do not fit" in told.findings[0].summary

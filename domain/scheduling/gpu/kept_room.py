@@ -83,7 +83,8 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             pods = min(len(plan.times), sum(share.pods for share in plan.shares))
             replaced = _replaced_at(job) if until is not None and job.record and job.record.failures else None
             room = room._replace(successors=job.successors, expected_pods=pods, replaced_us=replaced)
-            found.append(room._replace(yielding=frozenset(plan.yielding)))
+            return_end = None if _replaced_at(job) is None else end_of_return(job.record)
+            found.append(room._replace(yielding=frozenset(plan.yielding), return_end_us=return_end))
     return found
 
 
@@ -98,7 +99,8 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
     has_pods = is_being_bound(state, job.subject) if entity is None else entity.gate is None
     closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
     replaced, held = _replaced_at(job), set(job.record.held_by_others if job.record else ())
-    last_chance = end_of_return(job.record) if has_pods and replaced is not None else None
+    is_pending = has_pods or _has_terminating_member(state, job.subject)  # which delays the backoff
+    last_chance = end_of_return(job.record) if is_pending and replaced is not None else None
     has_lost_its_place = job.root is None and end_of_return(job.record) is not None
     plan = _Plan(job, [], Counter(), [], set())
     for each in job.vacancies:
@@ -122,6 +124,11 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
             if needs_another and (until is None or now < expires):
                 plan.elsewhere[each.shape] += 1
     return plan
+
+
+def _has_terminating_member(state: State, gang: str) -> bool:
+    lost = state.gpu.vacancies.get(gang)
+    return lost is not None and any(each.since_us is None for each in lost.expected)
 
 
 def _refusing(state: State, job: _Expecting) -> list[str]:

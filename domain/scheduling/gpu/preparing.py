@@ -12,6 +12,9 @@ from ganger.domain.state.state import State
 def prepared(state: State, branch: GroupToTry) -> GroupToTry:
     """`branch` with its rack, and with its needed members or stand-ins for the Pods that will follow."""
     branch = with_rack(state, branch)
+    if state.absent and branch.is_leaf:  # a Pod on a deleted node is lost, even before it is collected
+        bound = state.members_of(branch.group.key).bound
+        branch = branch._replace(bound=sum(state.pods[key].node not in state.absent for key in bound))
     if branch.is_leaf and leaders_are_enough(state, branch.group):
         return branch._replace(leader_subgroups=leader_subgroups(state, branch.group, branch.members))
     return _with_needed(state, branch) if branch.is_leaf else branch

@@ -45,6 +45,8 @@ class Reservation(NamedTuple):
     """For how many Pods capacity is kept. A Pod can have two shares: on its node, and on a spare node."""
     replaced_us: int | None = None
     """When the backoff of the Job controller ends, while the capacity is kept for Pods that it will make."""
+    return_end_us: int | None = None
+    """Until when a gang that returns can keep its nodes, once its new Pods wait."""
     yielding: frozenset[str] = frozenset()
     """The nodes that are kept after an eviction, or beyond the backoff. Higher priorities may hold them."""
 

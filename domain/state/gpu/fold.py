@@ -59,7 +59,7 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
         reduce_noting_vacancies(reduce, state, payload, position, at)
     if key is not None:
         jobs.after_event(state, key, before, payload, at)
-    elif part.jobs and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
+    elif (part.jobs or part.failures) and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
         jobs.owner_changed(state, payload)
     if part.ahead:
         _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
@@ -140,7 +140,7 @@ def begin_anew(state: State, at: int) -> None:
             part.count(pod.node, pod, 1, state.gpus_of)
     if part.policy is None:
         part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
-        part.jobs, part.ahead = {}, {}
+        part.jobs, part.ahead, part.failures = {}, {}, {}
     note_all_vacancies(state, at)
 
 

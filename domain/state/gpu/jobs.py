@@ -182,8 +182,9 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
     if (record := _record_or_new(state, before)) is None:
         return
     if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # it counts a deleted Pod as failed, too
-        counted = failed_pods(state.read_objects, f"Job/{pod.namespace}/{name}") if not record.failures else 0
-        record = replace(record, failures=max(record.failures, counted) + 1)
+        job = f"Job/{pod.namespace}/{name}"
+        earlier = record.failures or state.gpu.failures.pop(job, 0) or failed_pods(state.read_objects, job)
+        record = replace(record, failures=earlier + 1)
     if before.node is not None and pod.group is not None and record.starting_wait_us is not None:
         record = record if record.is_released else _started(state, record, pod, at, is_whole=False)
     if before.node is not None and not record.is_released:
@@ -252,4 +253,10 @@ def owner_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> N
     if pods_wanted(state.read_objects, names[0]) == 0:
         for job in [job for job, record in state.gpu.jobs.items() if record.owner in names]:
             if not pods_wanted(state.read_objects, state.gpu.jobs[job].owner):
-                del state.gpu.jobs[job]
+                record = state.gpu.jobs.pop(job)
+                if names[1].startswith("Job/") and record.failures > failed_pods(
+                    state.read_objects, record.owner
+                ):
+                    state.gpu.failures[record.owner] = record.failures
+    if isinstance(changed, ev.ObjectGone):
+        state.gpu.failures.pop(names[1], None)

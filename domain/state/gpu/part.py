@@ -80,6 +80,8 @@ class GpuPart:
         self.setbacks = Setbacks()
         self.jobs: dict[str, JobRecord] = {}
         """By the subject of a job (`jobs.job_of`)."""
+        self.failures: dict[str, int] = {}
+        """By subject, the failed Pods of a suspended Job, if its status ignores some. It still backs off."""
         self.ahead: dict[str, tuple[int, int]] = {}
         """By subject, the single Pods that replace lost ones: the end of their return, and their wait."""
         self.vacancies: dict[str, Vacancies] = {}

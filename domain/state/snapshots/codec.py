@@ -27,7 +27,7 @@ from ganger.domain.state.stored_manifests import Specs
 FORMAT = 18
 """The version of the encoded form. Snapshots with another version are not used."""
 
-LAYOUT_DIGEST = "61cd0e4c5f1f080b"
+LAYOUT_DIGEST = "fad6e7b34b301f3e"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
 READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
@@ -75,6 +75,7 @@ class _EncodedState(msgspec.Struct, array_like=True, kw_only=True):
     setbacks: Setbacks = msgspec.field(default_factory=Setbacks)
     jobs: dict[str, JobRecord] = {}
     ahead: dict[str, tuple[int, int]] = {}
+    failures: dict[str, int] = {}
 
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -148,6 +149,7 @@ def _image_of(state: State) -> _EncodedState:
         setbacks=state.gpu.setbacks.sorted(),
         jobs=dict(sorted(state.gpu.jobs.items())),
         ahead=dict(sorted(state.gpu.ahead.items())),
+        failures=dict(sorted(state.gpu.failures.items())),
         lost_replicas=dict(sorted(state.gpu.lost_replicas.items())),
     )
 
@@ -187,7 +189,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     state.absent, state.gpu.vacancies = image.absent, image.vacancies
     state.gpu.lost_replicas = image.lost_replicas
     state.gpu.holds, state.gpu.turns, state.gpu.setbacks = image.holds, image.turns, image.setbacks
-    state.gpu.jobs, state.gpu.ahead = image.jobs, image.ahead
+    state.gpu.jobs, state.gpu.ahead, state.gpu.failures = image.jobs, image.ahead, image.failures
     state.read_objects = {
         kind: {each.key: each for each in some} for kind, some in image.read_objects.items()
     }

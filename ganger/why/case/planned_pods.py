@@ -5,7 +5,7 @@ Pods without a group are put into one gang. So one decision tells whether there 
 
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
-from itertools import count
+from itertools import chain, count
 from typing import NamedTuple
 
 from msgspec import Raw
@@ -84,6 +84,13 @@ def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> P
     return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
 
 
+def recorded_job(case: Case) -> str | None:
+    """Return the subject under which the policy `gpu` has a record of the job, even if it has no Pods."""
+    owners = {part.ref.subject for part in case.job.parts}
+    owners.update(f"{part.declared.name}/{part.ref.key}" for part in case.job.parts if part.declared)
+    return min((name for name, job in case.state.gpu.jobs.items() if job.owner in owners), default=None)
+
+
 class NewPods(NamedTuple):
     """The `events` with which Pods are made, or else the `reason` why they are not known.
 
@@ -142,6 +149,7 @@ class _Planner:
             self._leaves = with_pods or self._leaves
         self._roles: dict[str, PodRole] = {}
         self._left_out: dict[str, None] = {}
+        self._case = case
 
     def _as_leaders(self) -> PlannedJob | None:
         """Followers never wait together with their leaders. Only the policy `gpu` starts such a gang."""
@@ -298,7 +306,11 @@ class _Planner:
         """Add a gang for all Pods and return its key, unless they are one entity without it."""
         if not self._is_job or self._keeps_groups() or (number == 1 and not self._leaves):
             return None
-        names = (f"{self._job.ref.name[:200]}-planned-{index}" for index in count())
+        names: Iterator[str] = (f"{self._job.ref.name[:200]}-planned-{index}" for index in count())
+        if (recorded := recorded_job(self._case) or "").startswith(
+            f"{POD_GROUP.name}/"
+        ):  # capacity may be kept under that name
+            names = chain([recorded.rpartition("/")[2]], names)
         name = next(each for each in names if f"{self._namespace}/{each}" not in self._state.groups)
         metadata = {"name": name, "namespace": self._namespace, "uid": self._trial.new_uid()}
         manifest = {

@@ -100,7 +100,7 @@ class JobSearch:
     def _after_running_jobs(self) -> Trial:
         """The jobs that have reserved nodes are gone, too, and no room is kept for any of them."""
         state, entity = self._trial.state, self.plan.entity
-        own = {pod.key for pod in self._case.job.pods}
+        own = {pod.key for pod in self._case.job.pods if pod.node is None or pod.deletion is None}
         pods = [pod for pod in self._case.once_for_all(ending_pods) if pod.key in state.pods]
         for other in state.queue.entities.values():
             if other.name in state.gpu.holds or (
@@ -110,13 +110,14 @@ class JobSearch:
         pods = [
             pod
             for pod in pods
-            if pod.key not in own and (not entity or state.entity_name(pod) != entity.name)
+            if pod.key not in own and (pod.deletion or not entity or state.entity_name(pod) != entity.name)
         ]
         if not pods:
             return self._trial
         trial = self._trial.fork()
         trial.assume(PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods)
-        short = [name.split("/", 1) for name in trial.state.gpu.vacancies if entity and name != entity.name]
+        others = (name for name in trial.state.gpu.vacancies if entity and name != entity.name)
+        short = [name.split("/", 1) for name in others if trial.state.group_of(name) is not None]
         trial.edit([DeleteObject(kind, key) for kind, key in short if not trial.state.bound_below(kind, key)])
         return trial
 

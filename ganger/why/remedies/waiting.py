@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import BEHIND_CODES
+from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
@@ -31,7 +32,9 @@ from ganger.why.counterfactuals.trials import fewest_enough
 from ganger.why.remedies.job_remedies import with_victims
 from ganger.why.remedies.job_search import JobSearch
 from ganger.why.remedies.judging import tested, through_other_stages
+from ganger.why.trial.setbacks import is_overdue
 
+_OWN_PODS: Final = "wait until its own terminating Pods have ended"
 _IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as running Pods end"
 
 
@@ -41,6 +44,11 @@ def search_wait(
     """Return whether waiting helps, and the remedy to wait if it names running jobs. Raises CutOff."""
     if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
         return Waiting.NOT_TESTED, None
+    ending = (pod for pod in case.job.bound if pod.deletion and not is_overdue(case.state, pod, case.now))
+    if edits := tuple(DeleteObject("Pod", pod.key) for pod in ending):
+        own = Remedy(kind=WAIT_FOR_JOBS, phrase=(_OWN_PODS,))
+        if tested(case, findings, replace(own, edits=edits), budget).proved:
+            return Waiting.HELPS, own
     if (wait := _wait_for_jobs(case, findings, budget)) is not None and not wait.remains:
         return Waiting.HELPS if wait.proved else Waiting.NOT_TESTED, wait
     queued, goes_on = queued_workload(case), makes_room_for_itself(case)

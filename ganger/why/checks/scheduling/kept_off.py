@@ -196,7 +196,12 @@ def expected(kept: Reservation) -> str:
 
 
 def until(kept: Reservation) -> str:
-    return "until the gang is whole" if kept.until_us is None else f"until {rfc3339(kept.until_us)}"
+    if kept.until_us is None:
+        return "until the gang is whole"
+    later = kept.return_end_us if (kept.return_end_us or 0) > kept.until_us else None
+    return f"until {rfc3339(kept.until_us)}" + (
+        f", or until {rfc3339(later)} if its new Pods wait" if later else ""
+    )
 
 
 def waiting_job(case: Case, entity: str) -> Ref:

@@ -3,8 +3,10 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.finding import Effect, Finding, Topic
+from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Listed, Phrase, Ref, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import rfc3339
@@ -19,7 +21,6 @@ from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.gpu.jobs import PROPER_RUN_US, RETURN_US, end_of_return
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import first_equal
 from ganger.why.checks.check import Check
@@ -63,11 +64,7 @@ class OwnRoom(Check):
                 Code.SCHEDULING_ROOM_KEPT, f"it goes first within its priority {until(own)}", (_LOST,)
             )
         elif own.replaced_us is not None and case.now < own.replaced_us and case.job.missing:
-            end = rfc3339(own.replaced_us)
-            kept = f"its nodes are kept until {end}, when the Job controller replaces its Pods"
-            yield _finding(
-                Code.SCHEDULING_ROOM_KEPT, kept, (f"{named(compressed(own.nodes))}, at most {until(own)}",)
-            )
+            yield _in_backoff(case, own, own.replaced_us)
         else:
             where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
@@ -81,6 +78,23 @@ class OwnRoom(Check):
             )
 
 
+def _in_backoff(case: Case, own: Reservation, replaced_us: int) -> Finding:
+    # With a limit for each index, the backoff is for each index, too. The policy knows only its upper bound.
+    per_index = any(
+        "backoffLimitPerIndex" in (part.manifest or {}).get("spec", ()) for part in case.job.parts
+    )
+    when = f"{rfc3339(replaced_us)}, {'by when' if per_index else 'when'}"
+    lost = f"it has lost {so_many(own.expected_pods, 'Pod')} on {named(compressed(own.nodes))}"
+    found = _finding(
+        Code.SCHEDULING_ROOM_KEPT,
+        f"its nodes are kept until {when} the Job controller replaces its Pods",
+        (f"{lost} since {rfc3339(own.since_us)}",),
+        (f"the reservation lasts {until(own)}",),
+    )
+    wait = Remedy(kind="wait", phrase=("wait for the backoff of the Job controller",))
+    return replace(found, remedies=(wait,) if case.level else ())
+
+
 def _entity_or_gang(case: Case) -> str | None:
     """Return what the policy calls the job. A gang that has lost all its Pods may have only a record."""
     state, record = case.state, case.record
@@ -88,12 +102,9 @@ def _entity_or_gang(case: Case) -> str | None:
         return state.forest.entity_name(record.key, record.kind)
     if record is not None and not record.terminal:
         return None if record.node is not None and case.ref.kind == "Pod" else state.entity_name(record)
-    owners = {name for part in case.job.parts for name in _names_of(part)}
-    return min((name for name, job in state.gpu.jobs.items() if job.owner in owners), default=None)
+    from ganger.why.case.planned_pods import recorded_job
 
-
-def _names_of(part: JobPart) -> tuple[str, ...]:
-    return part.ref.subject, f"{part.declared and part.declared.name}/{part.ref.key}"
+    return recorded_job(case)
 
 
 def _without_return(case: Case, name: str) -> Iterator[Finding]:

@@ -76,7 +76,9 @@ def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
     """`2 of its 6 Pods do not fit`, where `one` is `does not fit` and `many` is `do not fit`."""
     if case.ref.kind == POD.name:
         return (f"it {one}",)
-    total = max(case.job.wanted or 0, sum(not pod.terminal for pod in case.job.pods))
+    total = max(
+        case.job.wanted or 0, number, sum(not (pod.terminal or pod.deletion) for pod in case.job.pods)
+    )
     return (
         f"{pending_of_one_role(case.job, number) or of_its(number, total)} {number_of(number, one, many)}",
     )
