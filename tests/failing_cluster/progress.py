@@ -69,11 +69,17 @@ class ProgressJudge:
         """Call this at each time at which something has changed, once the cluster has settled."""
         now, before, self._promises = self._objects.now, self._promises, {}
         for name, job, bound in self._due():
-            key = name, job.key, job.bindings
+            key = name, job.key, self._bindings_of_equals(job) if name == TEAMS_TURN else job.bindings
             self.made[name] += key not in before
             promise = self._promises[key] = before.get(key) or _Promise(now, now + bound)
             if promise.deadline <= now:
                 raise Violation(name, f"{job.key}, for {(now - promise.since) / MINUTE:.1f} minutes")
+
+    def _bindings_of_equals(self, job: JobRecord) -> int:
+        """An equal job of its team can take the team's turn. `ChoiceJudge` judges the order among them."""
+        of_team = (each for each in self._jobs if each.namespace == job.namespace)
+        kind = job.priority, job.gpus, job.size
+        return sum(each.bindings for each in of_team if (each.priority, each.gpus, each.size) == kind)
 
     def times(self) -> list[int]:
         """Return the later times at which a promise may be made or broken without a change of an object."""
