@@ -63,6 +63,7 @@ class SafetyJudge:
                 self._dry_runs.pop(request.pod, None)
                 if request.is_dry:
                     self._dry_runs[request.pod] = request.node
+        passed += self._dry_runs.items()  # the last dry run of a Pod that still waits is the most likely
         self._judge_bindings([each for each in requests if not each.is_dry], set(map(key_of, victims)))
         by_preemptor = defaultdict(list)
         for victim in map(read_pod, victims):
