@@ -115,7 +115,8 @@ class ChoiceJudge:
             raise Violation(REFUSING_NODE, f"{again[0].key} on {again[0].node}, although it fits elsewhere")
 
     def _has_admitted(self, node: str, job: JobRecord) -> bool:
-        return any(pod.node == node for pod in job.bound)
+        has_run = (each.pod for each in job.losses if each.at > (each.pod.started or inf))
+        return any(pod.node == node for pod in (*job.bound, *has_run))
 
     def _judge_order(self, job: JobRecord, started: dict[str, list[Pod]], shares: Sequence[Share]) -> None:
         """Fail if a job that is ahead of `job` still waits, and would fit in its place."""

@@ -124,6 +124,8 @@ class SafetyJudge:
         objects = self._objects
         nodes = {victim.node, *(each.node for each in objects.by_job().get(victim.job, ()))}
         # A victim without a node was about to be bound, to a node that no object shows.
+        if victim.minimum == 1:  # it is evicted alone, unless it is the index 0 of a gang
+            dry_runs = sorted(dry_runs, key=lambda each: each[1] == victim.node)
         tried = (objects.pod(key) for key, node in reversed(dry_runs) if node in nodes or victim.node is None)
         preemptor = next((each.job for each in tried if each and each.priority > victim.priority), None)
         if preemptor is None:
