@@ -40,7 +40,7 @@ from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import GroupAttempted, NodesHeld, SchedulerConfigured
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node, pod
@@ -151,7 +151,7 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
     cpu, clock = cpu_s(ganger.pid), time.perf_counter()
     for _ in polls(ganger, "tried all Jobs"):
         for each in log.of_type(GroupAttempted.__name__, after=position):
-            attempt, position = CURRENT.event(each.type, each.line).payload, each.position
+            attempt, position = EVENT_READER.decode_event(each.type, each.line).payload, each.position
             assert isinstance(attempt, GroupAttempted)
             tried.add(attempt.entity)
         if len(tried) >= entities:
@@ -162,7 +162,7 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
 def held_node(log: EventLog) -> str:
     """The node of the hold that lasts. Raises if there is none."""
     events = log.of_type(NodesHeld.__name__, newest_first=True, limit=1)
-    held = next((CURRENT.event(each.type, each.line).payload for each in events), None)
+    held = next((EVENT_READER.decode_event(each.type, each.line).payload for each in events), None)
     if not isinstance(held, NodesHeld) or not held.room:
         raise RuntimeError("the scheduler holds no node")
     return held.room[0].node

@@ -42,7 +42,7 @@ def scheduled(path: Path, objects: Iterable[Manifest], *settings: SchedulerConfi
         cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=SystemClock())
         writer = RecordWriter(cluster, "uid", reconciler=Reconciling)
         assert cluster.state.observed is not None
-        writer.write((), {}, [*cluster.state.observed.handed_to(("ganger",)), *settings])
+        writer.write((), {}, [*cluster.state.observed.scheduler_change_events(("ganger",)), *settings])
         writer.write([_added(each) for each in objects], {})
         while (decision := decide(cluster.state, cluster.clock.now())) is not None:
             cluster.commit(decision)

@@ -8,7 +8,7 @@ from uuid import NAMESPACE_OID, uuid5
 from msgspec import Raw
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.log.envelope import Draft, canonical
+from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.domain.log.events import (
     GroupAttempted,
     GroupFinding,
@@ -21,7 +21,7 @@ from ganger.domain.log.events import (
     PodUpdated,
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.store.append import EventBatch
@@ -40,7 +40,7 @@ def sample_log(events: int, others: Callable[[], int] = lambda: 0) -> Iterator[D
 
     `others` returns how many other events were appended between them so far.
     """
-    return (draft(payload, actor="bench") for payload in islice(_payloads(others), events))
+    return (draft_event(payload, actor="bench") for payload in islice(_payloads(others), events))
 
 
 def running(nodes: int, gangs: int) -> Iterator[Draft]:
@@ -49,12 +49,12 @@ def running(nodes: int, gangs: int) -> Iterator[Draft]:
     Each gang has `EVENTS_A_GANG` events.
     """
     for number in range(nodes):
-        yield draft(_node_added(number), actor="bench")
+        yield draft_event(_node_added(number), actor="bench")
     position = nodes
     for gang in range(gangs):
         for payload in _one_gang(gang, position, nodes, born=rfc3339(parse_rfc3339(BORN) + gang * SECOND)):
             position += 1
-            yield draft(payload, actor="bench")
+            yield draft_event(payload, actor="bench")
 
 
 def gpu_jobs() -> Iterator[EventBatch]:
@@ -67,7 +67,7 @@ def gpu_jobs() -> Iterator[EventBatch]:
         if gang >= LIVE_GANGS:
             payloads += _end_of_gang(gang - LIVE_GANGS)
         position += len(payloads)
-        yield EventBatch(drafts=[draft(payload, actor="bench") for payload in payloads], at=at)
+        yield EventBatch(drafts=[draft_event(payload, actor="bench") for payload in payloads], at=at)
 
 
 def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
@@ -78,7 +78,7 @@ def filled(log: EventLog, drafts: Iterator[Draft]) -> EventLog:
 
 
 def folded(log: EventLog) -> State:
-    return fold(State(), (CURRENT.event(event.type, event.line) for event in log.read()))
+    return fold(State(), (EVENT_READER.decode_event(event.type, event.line) for event in log.read()))
 
 
 def _payloads(others: Callable[[], int]) -> Iterator[Any]:
@@ -183,7 +183,7 @@ def _uid(name: str) -> str:
 
 
 def _status(group: str, pod: str, node: str, phase: str, born: str = BORN) -> PodUpdated:
-    status = Raw(canonical({"phase": phase, "startTime": born}))
+    status = Raw(canonical_json({"phase": phase, "startTime": born}))
     return PodUpdated(group=group, key=f"default/{pod}", node=node, status=status)
 
 
@@ -200,4 +200,4 @@ def _manifest(
         metadata["namespace"] = namespace
     if kind == "Pod":
         metadata["generation"] = 1
-    return Raw(canonical({"kind": kind, "metadata": metadata, "spec": spec, "status": status}))
+    return Raw(canonical_json({"kind": kind, "metadata": metadata, "spec": spec, "status": status}))

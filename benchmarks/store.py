@@ -19,7 +19,7 @@ from sqlalchemy import make_url
 from benchmarks.databases import postgres
 from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.sample_logs import sample_log
-from ganger.domain.log.envelope import Draft, canonical
+from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.store.append import EventBatch, PendingAppends
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.log import EventLog
@@ -138,7 +138,7 @@ def _end_to_end(folder: Path) -> Row:
                         type=draft.type,
                         version=draft.version,
                         subjects=draft.subjects,
-                        payload=canonical(plain),
+                        payload=canonical_json(plain),
                         actor=draft.actor,
                     )
                     for draft, plain in batch
@@ -261,7 +261,7 @@ def _whole(draft: Draft, payload: object) -> dict[str, Any]:
 
 
 def _line(draft: Draft) -> bytes:
-    return canonical(_whole(draft, msgspec.Raw(draft.payload)))
+    return canonical_json(_whole(draft, msgspec.Raw(draft.payload)))
 
 
 class _Peer:

@@ -7,8 +7,8 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from ganger.domain.errors import PositionConflict
-from ganger.domain.log.envelope import Draft, encode_line, has_encoding
-from ganger.domain.log.hash_chain import chain
+from ganger.domain.log.envelope import Draft, encode_line, is_utf8_encodable
+from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.chain import Head, StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
 from ganger.store.rows import EventRow, KeyRow, KeyUse, ObjectRow, Rows, StreamRow, SubjectRow
@@ -41,7 +41,7 @@ class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
             for subject in subjects:
                 if before is not None and before >= subject:
                     raise ValueError(f"subjects must be sorted, without duplicates: {subjects}")
-                if "\0" in subject or not has_encoding(subject):
+                if "\0" in subject or not is_utf8_encodable(subject):
                     raise ValueError(
                         f"a subject must be text without NUL, since PostgreSQL cannot store NUL: {subject!r}"
                     )
@@ -197,7 +197,7 @@ class PendingAppends(PendingRows):
         for draft in drafts:
             position += 1
             line = encode_line(draft, position=position, batch=batch, at=at)
-            chain_hash = chain(chain_hash, line)
+            chain_hash = chained_hash(chain_hash, line)
             self._events.append((stream_id, position, draft.type, at, line, chain_hash))
             objects = self._index(position, draft.subjects, objects)
         self.head = head.moved(position=position, chain_hash=chain_hash, at_us=at, objects=objects)

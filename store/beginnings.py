@@ -14,8 +14,8 @@ from collections.abc import Iterator, Sequence
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import canonical
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.chain import Head, StoredEvent
 
 
@@ -34,7 +34,7 @@ class StateLine(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def line(self) -> bytes:
         """The canonical line."""
-        return canonical(self)
+        return canonical_json(self)
 
 
 class Start(msgspec.Struct, frozen=True):
@@ -59,7 +59,7 @@ class Beginning(Start, frozen=True):
         """Every line with its hash in the chain of the beginning, the State first."""
         digest = GENESIS
         for line in (self.line, *self.carried):
-            digest = chain(digest, line)
+            digest = chained_hash(digest, line)
             yield line, digest
 
     @property
@@ -75,7 +75,7 @@ def read_state_line(line: bytes) -> StateLine:
         state = msgspec.json.decode(line, type=StateLine)
     except msgspec.DecodeError as error:
         raise CorruptLog(f"not a valid start line: {error}") from error
-    if canonical(state) != line:
+    if canonical_json(state) != line:
         raise CorruptLog("the start line is not in canonical form")
     return state
 

@@ -6,7 +6,7 @@ import msgspec
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 
 
 class StoredEvent(NamedTuple):
@@ -61,7 +61,7 @@ class ChainChecker:
     def check_line(self, line: bytes, digest: bytes) -> Envelope:
         """Check an event of which only the line and its hash are stored."""
         position = self._position + 1
-        if chain(self._hash, line) != digest:
+        if chained_hash(self._hash, line) != digest:
             raise CorruptLog("the hash does not match the line and the hash before it", position=position)
         try:
             envelope = decode_line(line)

@@ -9,7 +9,7 @@ from sqlalchemy import func, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_checksums, read_origin, read_start
 from ganger.store.beginnings import checksum_of
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
@@ -113,9 +113,9 @@ def check_beginning(log: EventLog, take: Callable[[Envelope], None] | None = Non
             f" position {head.position} and time {head.at}",
             position=head.position,
         )
-    digest = chain(GENESIS, start.line)
+    digest = chained_hash(GENESIS, start.line)
     for event in log.carried():
-        digest = chain(digest, event.line)
+        digest = chained_hash(digest, event.line)
         intact = (
             digest == event.hash if checksums is None else checksums.pop(event.position) == checksum_of(event)
         )

@@ -25,7 +25,7 @@ from prometheus_client.utils import floatToGoString
 from ganger.domain.errors import GangerError
 from ganger.domain.gpus.cards import Gpus, as_number
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.report.projection import with_claims_divided
 from ganger.report.rows import JobRow, Period
 from ganger.worker.cluster import Cluster
@@ -113,7 +113,9 @@ class GpuUsage:
             }
         elif after == head:
             return
-        self._tracker.follow(CURRENT.event(each.type, each.line) for each in log.read(after, head))
+        self._tracker.follow(
+            EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, head)
+        )
         (closed, steps), rows = self._tracker.take_closed(), self._tracker.open_rows()
         self._count([*closed, *rows])
         self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}

@@ -14,7 +14,7 @@ from ganger.domain.admission.nesting import is_too_deep
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD, POD_GROUP, VOLUME_KINDS, Kind, kind_of
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import FOLLOWERS, MOST_FOLLOWERS
 
 _KINDS = {kind.name: kind for kind in KINDS}
@@ -43,7 +43,7 @@ class StoredManifests:
         kind = _KINDS[name]
         parts = _decode_parts(raw)
         _check_metadata(kind, key, parts.pop("metadata", None))
-        body = canonical(parts)
+        body = canonical_json(parts)
         digest = hashlib.sha256(body).digest()
         if digest not in self._checked:
             _check_body(kind, msgspec.json.decode(body))

@@ -19,7 +19,7 @@ import yaml
 from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.admission.nesting import MOST_DEPTH, is_too_deep
 from ganger.domain.errors import BadRequest
-from ganger.domain.log.envelope import has_encoding
+from ganger.domain.log.envelope import is_utf8_encodable
 
 MOST_VALUES: Final = 10_000_000
 """The most values in a JSON text, which need a gigabyte of memory: 30,000 Pods have as many."""
@@ -304,7 +304,7 @@ def _read_json(content: bytes, source: str) -> Any:
         raise _NotJson
     if _SURROGATE.search(text):
         for path, found in _texts(value):
-            if not has_encoding(found):
+            if not is_utf8_encodable(found):
                 where = f"{source}: {path}" if path else source
                 raise BadRequest(f"{where}: Invalid value: {json.dumps(found)}: {_NO_CHARACTER}")
     return value

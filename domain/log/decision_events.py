@@ -41,19 +41,19 @@ class SchedulerConfigured(Fact, frozen=True, kw_only=True):
     def policy(self) -> str:
         return KUBE_SCHEDULER if self.gpu is None else GPU
 
-    def profile(self, scheduler: str) -> Profile:
+    def profile_of(self, scheduler: str) -> Profile:
         """The profile of `scheduler`, the default one for a name that is not configured."""
         configured = dict(zip(self.scheduler_names, self.profiles, strict=False))
         return configured.get(scheduler, DEFAULT_PROFILE)
 
     def for_scheduler(self, name: str) -> "SchedulerConfigured":
-        """The same if it has a profile for `name`; else with its first profile alone, under that name."""
+        """Return self if it has a profile for `name`; else a copy with its first profile under that name."""
         if name in self.scheduler_names:
             return self
         return msgspec.structs.replace(self, scheduler_names=(name,), profiles=self.profiles[:1])
 
     @property
-    def disabled_somewhere(self) -> frozenset[str]:
+    def all_disabled_filters(self) -> frozenset[str]:
         """The filters that are off in one of the profiles."""
         return frozenset(name for profile in self.profiles for name in profile.disabled_filters)
 
@@ -319,7 +319,7 @@ class DevicesDeallocated(Fact, frozen=True, kw_only=True):
 
 ClaimChange: TypeAlias = VolumeChosen | DevicesAllocated | ClaimReserved | DevicesDeallocated
 ClaimPayload: TypeAlias = ClaimChange | ResourceClaimAdded
-"""What a decision does to claims. It creates those for extended resources."""
+"""The events of a decision about claims. It creates those for extended resources."""
 
 
 class PodNominated(Fact, frozen=True, kw_only=True):
@@ -392,7 +392,7 @@ _encode_findings = msgspec.msgpack.Encoder().encode
 
 
 def findings_digest(attempt: GroupAttempted) -> bytes:
-    """Equal for equal findings; empty if `attempt` refers to those of an earlier one."""
+    """Hash the findings of `attempt`; empty if it refers to those of an earlier one."""
     if attempt.same_as is not None:
         return b""
     groups = tuple(_without_ancestor(found) for found in attempt.groups)
@@ -477,4 +477,4 @@ class NodeRefused(Fact, frozen=True, kw_only=True):
 
 Paused: TypeAlias = PreemptionPaused | HoldPaused
 Setback: TypeAlias = Paused | PodStuck | NodeRefused
-"""What the policy `gpu` logs when things go wrong. These events change no object."""
+"""The events that the policy `gpu` logs when things go wrong. They change no object."""

@@ -66,12 +66,12 @@ _encode = msgspec.json.Encoder().encode
 _encode_sorted = msgspec.json.Encoder(order="sorted").encode
 
 
-def canonical(value: Any) -> bytes:
+def canonical_json(value: Any) -> bytes:
     """The canonical JSON of plain data: keys sorted, no spaces, UTF-8."""
     return _encode_sorted(value)
 
 
-def has_encoding(text: str) -> bool:
+def is_utf8_encodable(text: str) -> bool:
     """Whether `text` can be stored. Half of a surrogate pair cannot, but a JSON string may have one."""
     if text.isascii():
         return True
@@ -101,7 +101,7 @@ def encode_line(draft: Draft, *, position: int, batch: int, at: int) -> bytes:
 
 
 def decode_line(line: bytes) -> Envelope:
-    """Raises msgspec.DecodeError or ValidationError if `line` is none."""
+    """Parse a line of the log. Raises msgspec.DecodeError or ValidationError if it is none."""
     return _decode_envelope(line)
 
 

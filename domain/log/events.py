@@ -64,7 +64,7 @@ def _kind_of_type(payload: type[Fact]) -> str:
     return name.removesuffix("Added").removesuffix("Updated").removesuffix("Deleted")
 
 
-def subjects(payload: Payload) -> tuple[str, ...]:
+def subjects_of_event(payload: Payload) -> tuple[str, ...]:
     """Every object that `payload` concerns, such as `Pod/default/a`, sorted, without duplicates.
 
     An attempt concerns its entity and its groups, not each of their members.

@@ -9,7 +9,7 @@ from ganger.domain.log.decision_events import GroupFinding, PreemptionFinding, S
 from ganger.domain.log.envelope import Fact
 
 Keep: TypeAlias = Literal["scheduling", "all"]
-"""What a log keeps of observed objects: the fields that scheduling reads, or all that their authors wrote."""
+"""The fields of observed objects that a log stores: those that scheduling reads, or all authored ones."""
 
 
 class ClusterObserved(Fact, frozen=True, kw_only=True):
@@ -41,20 +41,20 @@ class ClusterObserved(Fact, frozen=True, kw_only=True):
     def version(self) -> ClusterVersion:
         return ClusterVersion(self.minor, self.minor_from)
 
-    def changed_to(self, version: ClusterVersion) -> "list[ClusterObserved]":
-        """The event which says that the cluster has `version` now; none if that is no news."""
+    def version_change_events(self, version: ClusterVersion) -> "list[ClusterObserved]":
+        """Return a ClusterObserved event if `version` is known and has changed; else none."""
         changed = msgspec.structs.replace(self, minor=version.minor, minor_from=version.evidence)
         return [changed] if version.minor and changed != self else []
 
-    def handed_to(
+    def scheduler_change_events(
         self, schedules: tuple[str, ...], *, evicts_others: bool = False
     ) -> "list[ClusterObserved]":
-        """The event which says that ganger decides for `schedules` now; none if that is no news."""
+        """Return a ClusterObserved event if the scheduler names or `evicts_others` changed; else none."""
         changed = msgspec.structs.replace(self, schedules=schedules, evicts_others=evicts_others)
         return [changed] if changed != self else []
 
-    def can_follow(self, before: "ClusterObserved") -> bool:
-        """Whether this is news about the same record as `before`."""
+    def is_update_of(self, before: "ClusterObserved") -> bool:
+        """Return True if this differs from `before`, but is about the same record."""
         same = (self.cluster, self.keep, self.lacks, self.source)
         return self != before and same == (before.cluster, before.keep, before.lacks, before.source)
 

@@ -32,24 +32,24 @@ _UNNUMBERED = "ganger 0.1.0"
 _NUMBERED = re.compile(r"ganger \S+, rules ([0-9]{1,9})")
 
 
-def rules_of(scheduler: str) -> int | None:
-    """The revision of the rules of `scheduler`: 0 for 0.1.0, None if the name does not tell."""
+def parse_rules_revision(scheduler: str) -> int | None:
+    """Return the revision of the rules of `scheduler`: 0 for 0.1.0, None if the name has none."""
     if scheduler == _UNNUMBERED:
         return 0
     named = _NUMBERED.fullmatch(scheduler)
     return None if named is None else int(named[1])
 
 
-def is_decided_again(scheduler: str) -> bool:
+def is_replayed_by_default(scheduler: str) -> bool:
     """Whether the attempts of `scheduler` are repeated by default: its rules are these, or earlier ones.
 
-    Few decisions differ between two revisions, and `replay` says of each that earlier rules made it.
+    Few decisions differ between two revisions, and `replay` reports of each that earlier rules made it.
     """
-    rules = rules_of(scheduler)
+    rules = parse_rules_revision(scheduler)
     return rules is not None and rules <= RULES
 
 
 def has_earlier_rules(scheduler: str) -> bool:
     """Whether `scheduler` is a ganger from before the rules of this one."""
-    rules = rules_of(scheduler)
+    rules = parse_rules_revision(scheduler)
     return rules is not None and rules < RULES

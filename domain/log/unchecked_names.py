@@ -13,11 +13,11 @@ _NOT_IN_A_NAME: Final = re.compile(r"[^\w.-]|^[.-]|^$", re.ASCII)
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]{0,62}")
 
 
-def as_name(text: str) -> str:
+def sanitize_name(text: str) -> str:
     """`text` with `_` for each character that a name cannot have. No real group has `_` in its name."""
     return _NOT_IN_A_NAME.sub("_", text[:_LONGEST])
 
 
-def as_owner_kind(text: str) -> str:
+def sanitize_owner_kind(text: str) -> str:
     """`text` if it has the form of a kind, else `Owner`."""
     return text if _KIND.fullmatch(text) else "Owner"

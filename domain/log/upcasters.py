@@ -10,8 +10,8 @@ from typing import Any
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import Draft, canonical, decode_line
-from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Payload, subjects
+from ganger.domain.log.envelope import Draft, canonical_json, decode_line
+from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Payload, subjects_of_event
 
 _Finding = dict[str, Any]
 _REFUSED = ("unschedulable", "waitingOnPreemption")
@@ -19,7 +19,7 @@ _ONGOING = (
     "ongoing preemption on nominated nodes",
     "not eligible due to a terminating pod on the nominated node.",
 )
-_RULES = {
+_FAULT_MESSAGES = {
     "levels": "exceeds maximum allowed depth",
     "groupPriority": "all pod groups in a hierarchy should have the same priority",
     "groupPreemptionPolicy": "all pod groups in a hierarchy should have the same preemption policy",
@@ -38,19 +38,22 @@ _RULES = {
 # the texts, as they were then, so that `domain/kube/messages.py` can change.
 
 
-def _with_facts(attempt: dict[str, Any]) -> dict[str, Any]:
-    """The payload of a GroupAttempted of version 1 as version 2 has it."""
+def _upcast_attempt_v1(attempt: dict[str, Any]) -> dict[str, Any]:
+    """Convert the payload of a GroupAttempted from version 1 to version 2."""
     groups = attempt.get("groups", [])
     by_subject = {found["group"]: found for found in groups}
     changed: dict[str, Any] = (
-        {"groups": [_with_ancestor(found, by_subject) for found in groups]} if groups else {}
+        {"groups": [_add_refused_with(found, by_subject) for found in groups]} if groups else {}
     )
     message = _preemption_message(attempt) if attempt["outcome"] in _REFUSED else None
     if message is not None:
-        changed["preemption"] = {"answer": _answer(message, attempt["outcome"]), "message": message}
+        changed["preemption"] = {
+            "answer": _preemption_answer(message, attempt["outcome"]),
+            "message": message,
+        }
     if attempt["outcome"] == "error" and groups:
         text = groups[0].get("text", "")
-        changed["fault"] = next((rule for rule, words in _RULES.items() if words in text), None)
+        changed["fault"] = next((rule for rule, words in _FAULT_MESSAGES.items() if words in text), None)
     return {**attempt, **changed}
 
 
@@ -65,38 +68,38 @@ def _preemption_message(attempt: dict[str, Any]) -> str | None:
     return None  # there is no node at all, or the findings are in an earlier attempt
 
 
-def _answer(message: str, outcome: str) -> str:
+def _preemption_answer(message: str, outcome: str) -> str:
     if outcome == "waitingOnPreemption":
         return "ongoing" if message in _ONGOING else "victims"
     return "never" if message == "not eligible due to preemptionPolicy=Never." else "none"
 
 
-def _with_ancestor(found: _Finding, groups: dict[str, _Finding]) -> _Finding:
-    """`found` with the group above from which it has its status, if that is not its own."""
+def _add_refused_with(finding: _Finding, groups: dict[str, _Finding]) -> _Finding:
+    """`finding` with the group above from which it has its status, if that is not its own."""
     ancestor = None
-    if found["status"] == "Unschedulable":
-        ancestor = _refused_with(found, groups)
-    elif found["status"] == "Error":
-        ancestor = _failed_with(found, groups)
-    return found if ancestor is None else {**found, "refusedWith": ancestor}
+    if finding["status"] == "Unschedulable":
+        ancestor = _refusing_ancestor(finding, groups)
+    elif finding["status"] == "Error":
+        ancestor = _failed_ancestor(finding, groups)
+    return finding if ancestor is None else {**finding, "refusedWith": ancestor}
 
 
-def _refused_with(found: _Finding, groups: dict[str, _Finding]) -> str | None:
+def _refusing_ancestor(finding: _Finding, groups: dict[str, _Finding]) -> str | None:
     """The ancestor that the text of a refused group names."""
-    which, above = "parent", groups.get(found.get("parent", ""))
+    which, above = "parent", groups.get(finding.get("parent", ""))
     while above is not None:
         name = above["group"].rpartition("/")[2]
         text = f'{which} composite pod group "{name}" is unschedulable: {above.get("text", "")}'
-        if found.get("text", "") == text:
+        if finding.get("text", "") == text:
             return str(above["group"])
         which, above = "ancestor", groups.get(above.get("parent", ""))
     return None
 
 
-def _failed_with(found: _Finding, groups: dict[str, _Finding]) -> str | None:
+def _failed_ancestor(finding: _Finding, groups: dict[str, _Finding]) -> str | None:
     """The highest ancestor with the same error: that of a group above the failed one has another text."""
-    ancestor, above = None, groups.get(found.get("parent", ""))
-    while above is not None and above.get("text", "") == found.get("text", ""):
+    ancestor, above = None, groups.get(finding.get("parent", ""))
+    while above is not None and above.get("text", "") == finding.get("text", ""):
         ancestor, above = str(above["group"]), groups.get(above.get("parent", ""))
     return ancestor
 
@@ -104,28 +107,29 @@ def _failed_with(found: _Finding, groups: dict[str, _Finding]) -> str | None:
 Upcaster = Callable[[dict[str, Any]], dict[str, Any]]
 
 
-def _as_it_was(payload: dict[str, Any]) -> dict[str, Any]:
-    """For a version that only adds fields."""
+def _upcast_unchanged(payload: dict[str, Any]) -> dict[str, Any]:
+    """Return `payload` as it is, for a version that only adds fields."""
     return payload
 
 
 UPCASTERS: dict[tuple[str, int], Upcaster] = {
-    ("ClusterObserved", 1): _as_it_was,  # 2 says what is kept
-    ("ClusterObserved", 2): _as_it_was,  # 3 has the version of Kubernetes
-    ("ClusterObserved", 3): _as_it_was,  # 4 says for which Pods ganger decides
-    ("GroupAttempted", 1): _with_facts,  # 2 has fields for facts that were only in sentences
-    ("SchedulerConfigured", 1): _as_it_was,  # 2 has profiles and siblings
-    ("SchedulerConfigured", 2): _as_it_was,  # 3 has plugins of other packages in profiles
-    ("SchedulerConfigured", 3): _as_it_was,  # 4 has the policy
-    ("SchedulerConfigured", 4): _as_it_was,  # 5 has more settings of `gpu`, and `fair` as its default order
-    ("SchedulerConfigured", 5): _as_it_was,  # 6 has `stuckAfter`
+    ("ClusterObserved", 1): _upcast_unchanged,  # 2 has `keep`
+    ("ClusterObserved", 2): _upcast_unchanged,  # 3 has the version of Kubernetes
+    ("ClusterObserved", 3): _upcast_unchanged,  # 4 records for which Pods ganger decides
+    ("GroupAttempted", 1): _upcast_attempt_v1,  # 2 has fields for facts that were only in sentences
+    ("SchedulerConfigured", 1): _upcast_unchanged,  # 2 has profiles and siblings
+    ("SchedulerConfigured", 2): _upcast_unchanged,  # 3 has plugins of other packages in profiles
+    ("SchedulerConfigured", 3): _upcast_unchanged,  # 4 has the policy
+    # 5 has more settings of `gpu`, and `fair` as its default order.
+    ("SchedulerConfigured", 4): _upcast_unchanged,
+    ("SchedulerConfigured", 5): _upcast_unchanged,  # 6 has `stuckAfter`
 }
-"""By type and the version that it reads; its result has the next one."""
+"""The upcasters by event type and the version that they read; their result has the next one."""
 
 _encode = msgspec.json.Encoder().encode
 
 
-class Reader:
+class EventReader:
     """Turns stored lines into events, for a given set of types, versions and upcasters."""
 
     def __init__(
@@ -140,7 +144,7 @@ class Reader:
         self._typed: dict[str, Callable[[bytes], _Line]] = {}
         """The decoders of the types that were read so far. Most logs have few of the types."""
 
-    def event(self, kind: str, line: bytes) -> Event:
+    def decode_event(self, kind: str, line: bytes) -> Event:
         """The event of a line of type `kind`.
 
         Raises CorruptLog for an unknown type or version, or a payload that is not of its type.
@@ -148,18 +152,18 @@ class Reader:
         decode = self._typed.get(kind)
         if decode is None:
             if kind not in self._payloads:
-                raise CorruptLog(f"unknown event type {kind!r}", position=_position(line))
+                raise CorruptLog(f"unknown event type {kind!r}", position=_position_of_line(line))
             decode = self._typed[kind] = _line_decoder(self._payloads[kind])
         try:
             read = decode(line)
         except msgspec.DecodeError as error:
-            return self._older(kind, line, error)
+            return self._decode_older_version(kind, line, error)
         if read.version != self._versions[kind]:
-            return self._older(kind, line, None)
+            return self._decode_older_version(kind, line, None)
         return read
 
-    def _older(self, kind: str, line: bytes, error: Exception | None) -> Event:
-        position = _position(line)
+    def _decode_older_version(self, kind: str, line: bytes, error: Exception | None) -> Event:
+        position = _position_of_line(line)
         envelope = decode_line(line)
         version = envelope.version
         current = self._versions[kind]
@@ -178,7 +182,7 @@ class Reader:
                     raise CorruptLog(f"{kind} has the unknown schema version {version}", position=position)
                 payload = step(payload)
                 version += 1
-            typed = msgspec.json.decode(canonical(payload), type=self._payloads[kind])
+            typed = msgspec.json.decode(canonical_json(payload), type=self._payloads[kind])
         except msgspec.ValidationError as failure:
             raise CorruptLog(f"{kind} cannot be read: {failure}", position=position) from failure
         except (AttributeError, LookupError, TypeError, ValueError) as failure:
@@ -200,23 +204,23 @@ def _line_decoder(payload: type[Payload]) -> Callable[[bytes], _Line]:
     return decoder.decode
 
 
-def _position(line: bytes) -> int:
+def _position_of_line(line: bytes) -> int:
     try:
         return decode_line(line).position
     except msgspec.DecodeError as error:
         raise CorruptLog(f"not an event: {error}") from error
 
 
-CURRENT = Reader()
+EVENT_READER = EventReader()
 
 
-def draft(payload: Payload, *, actor: str, cause: int | None = None) -> Draft:
+def draft_event(payload: Payload, *, actor: str, cause: int | None = None) -> Draft:
     """`payload` ready to be appended, in the current schema version."""
     kind = type(payload).__name__
     return Draft(
         type=kind,
         version=VERSIONS[kind],
-        subjects=subjects(payload),
+        subjects=subjects_of_event(payload),
         payload=_encode(payload),
         actor=actor,
         cause=cause,

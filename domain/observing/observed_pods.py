@@ -14,7 +14,7 @@ from ganger.domain.admission.check_stored import StoredManifests
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import amounts_of, quantity_of
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PodTimes
 from ganger.domain.observing.known_objects import Known
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
@@ -62,7 +62,7 @@ class EncodedPod:
         spec.node_name, spec.scheduling_group = node, group
         self._pod = pod
         self._template = _template_of(sent)
-        self._metadata = canonical(pod.metadata)
+        self._metadata = canonical_json(pod.metadata)
         self.digest = digest_of(b"[%b,%b]%b" % (self._metadata, _encode(group), self._template.body))
 
     def checked_manifest(self) -> msgspec.Raw:
@@ -80,7 +80,7 @@ class EncodedPod:
             "spec": spec,
             "status": msgspec.structs.replace(pod.status, conditions=None),
         }
-        body = msgspec.Raw(canonical(manifest))
+        body = msgspec.Raw(canonical_json(manifest))
         if not _is_ordinary(pod):
             StoredManifests().check(POD.name, pod.metadata.key, body)
         _check_once(template.without_images)
@@ -91,10 +91,10 @@ class EncodedPod:
 def _template_of(sent: bytes) -> _Template:
     """Parts of `sent` can be as the API server wrote them, with fields that are not kept."""
     spec = _decode_spec(b'{"spec":%b}' % sent).spec  # so that an error has the whole path
-    body = canonical(spec)
+    body = canonical_json(spec)
     for container in (*(spec.containers or ()), *(spec.init_containers or ())):
         container.image = None
-    return _Template(body, _decode_fields(body), canonical(spec))
+    return _Template(body, _decode_fields(body), canonical_json(spec))
 
 
 @lru_cache(maxsize=4096)
@@ -107,9 +107,9 @@ def _check_once(template: bytes) -> None:
 def status_of(phase: str, start_time: str | None) -> msgspec.Raw:
     """The status for the log. Raises ValueError if `start_time` is no time."""
     if start_time is None:
-        return msgspec.Raw(canonical({"phase": phase}))
+        return msgspec.Raw(canonical_json({"phase": phase}))
     parse_rfc3339(start_time)
-    return msgspec.Raw(canonical({"phase": phase, "startTime": start_time}))
+    return msgspec.Raw(canonical_json({"phase": phase, "startTime": start_time}))
 
 
 def _is_ordinary(pod: KeptPod) -> bool:

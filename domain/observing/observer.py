@@ -29,7 +29,7 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
     Keep,
     NotUnderstood,
@@ -315,9 +315,11 @@ class Observer:
         if written is None:
             digest = encoded.digest
         else:
-            digest = digest_of(canonical({**written, "spec": {**written.get("spec", {}), "nodeName": ""}}))
+            digest = digest_of(
+                canonical_json({**written, "spec": {**written.get("spec", {}), "nodeName": ""}})
+            )
         if any(made := (pod.status.resource_claim_statuses, pod.status.extended_resource_claim_status)):
-            digest = digest_of(digest + canonical(made))
+            digest = digest_of(digest + canonical_json(made))
         if known is not None and known.body == digest and known.node in (None, pod.spec.node_name):
             return None, digest
         body = encoded.checked_manifest()
@@ -339,7 +341,7 @@ class Observer:
         version = seen.version
         if kind is NODE:
             node = read_as(seen.object, KeptNode)
-            metadata, body = node.metadata, msgspec.Raw(canonical(node))
+            metadata, body = node.metadata, msgspec.Raw(canonical_json(node))
         else:
             metadata = read_as(seen.object, KeptObject).metadata
             manifest = whole(seen.object)
@@ -368,7 +370,7 @@ class Observer:
         if not metadata.namespace:
             raise ValueError("metadata.namespace: Required value")
         gang = adapter.gang(metadata, whole(seen.object))
-        original = canonical(as_written(seen.object)).decode() if self._keeps_all else None
+        original = canonical_json(as_written(seen.object)).decode() if self._keeps_all else None
         found = ObservedGang(metadata, gang, seen.api_group, original)
         yield from self._gangs.put_gang(adapter.system, found)
         yield from self._waits_with(adapter, metadata.key, (metadata, gang), at)
@@ -384,7 +386,10 @@ class Observer:
         key, verdict = event.metadata.key, said_in(event)
         # Kubernetes lets a user write an Event about an object of another namespace.
         if verdict is not None and event.metadata.namespace in (None, event.about.namespace):
-            name, digest = (seen.api_group, seen.kind, key), digest_of(canonical((event.about.uid, verdict)))
+            name, digest = (
+                (seen.api_group, seen.kind, key),
+                digest_of(canonical_json((event.about.uid, verdict))),
+            )
             if self._events.get(name) != digest:
                 self._events[name] = digest
                 self._events.trim(_MOST_EVENTS)

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.kube.kinds import EVENT
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
@@ -99,7 +99,7 @@ class ReadRedactor(Redactor):
             redacted["about"]["kind"] = self._kind(manifest["about"]["kind"])
         parts = (each.partition("/") for each in payload.about)
         about = tuple(f"{self._kind(kind)}/{self._key(kind, name)}" for kind, _, name in parts)
-        return {"about": about, "key": key, "object": msgspec.Raw(canonical(redacted))}
+        return {"about": about, "key": key, "object": msgspec.Raw(canonical_json(redacted))}
 
     def key(self, key: str) -> str:
         return key if key in _OF_PROJECTS else super().key(key)

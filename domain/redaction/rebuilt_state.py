@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
@@ -56,7 +56,7 @@ def rebuilt_state(
         state.position = event.position - 1
         fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
     if saved.observed is not None and state.observed is not None:
-        for upgraded in state.observed.changed_to(saved.observed.version):
+        for upgraded in state.observed.version_change_events(saved.observed.version):
             state.follow(upgraded)
     _copy_numbers(saved, state)
     return copy_state(state)  # which derives the indexes again
@@ -68,7 +68,7 @@ def not_carried(saved: State) -> Iterator[ev.Payload]:
         yield ev.KindListed(kind=kind, namespace=namespace)
     for pod in saved.pods.values():
         if pod.terminal:
-            status = msgspec.Raw(canonical({"phase": pod.phase}))
+            status = msgspec.Raw(canonical_json({"phase": pod.phase}))
             yield ev.PodUpdated(key=pod.key, group=pod.group, node=pod.node, status=status)
 
 

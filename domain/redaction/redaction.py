@@ -21,7 +21,7 @@ from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, WRITTEN_IN
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
 from ganger.domain.state.gpu.minimum import INDEX_LABELS, OWN_LABELS, TASK_LABEL
@@ -277,7 +277,7 @@ class Redactor:
         if isinstance(payload, ev.ObjectGone):
             return named
         namespace, _, name = named["key"].rpartition("/")
-        body = canonical({"metadata": {"name": name, "namespace": namespace}})
+        body = canonical_json({"metadata": {"name": name, "namespace": namespace}})
         return {**named, "about": (), "object": msgspec.Raw(body)}
 
     def adopt(self, recorded: ev.Payload, decided: ev.Payload) -> None:
@@ -314,7 +314,7 @@ class Redactor:
                 return {"node": self.name(change.node), "volume": change.volume and self.name(change.volume)}
             case ev.DevicesAllocated():
                 allocation = self._for_devices()._fields(msgspec.json.decode(change.allocation))
-                return {"allocation": msgspec.Raw(canonical(allocation))}
+                return {"allocation": msgspec.Raw(canonical_json(allocation))}
             case ev.ClaimReserved():
                 return {"consumer": self.subject(change.consumer)}
             case ev.DevicesDeallocated():
@@ -407,7 +407,7 @@ class Redactor:
         for field in ("apiVersion", "kind"):
             if field in manifest:
                 redacted[field] = manifest[field]
-        return msgspec.Raw(canonical(redacted))
+        return msgspec.Raw(canonical_json(redacted))
 
     def key(self, key: str) -> str:
         """The pseudonym of a key of labels, taints or finalizers, unless it is well known."""

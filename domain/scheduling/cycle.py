@@ -19,7 +19,7 @@ from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.decision_events import findings_digest
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
     ClaimPayload,
     DevicesDeallocated,
@@ -173,7 +173,7 @@ def _dated(event: ClaimPayload, now: int) -> ClaimPayload:
         return event
     claim = msgspec.json.decode(event.object)
     claim["metadata"]["creationTimestamp"] = rfc3339(now)
-    return replace(event, object=msgspec.Raw(canonical(claim)))
+    return replace(event, object=msgspec.Raw(canonical_json(claim)))
 
 
 def _nominations(

@@ -269,7 +269,7 @@ def _node_changed(state: State, before: NodeFacts | None, after: NodeFacts, posi
 
 def _is_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
     """Whether a Pod of `shape` could be on `node` if the node were empty, by one of the profiles."""
-    return _eligibility_check()(node, shape, state.config.disabled_somewhere)
+    return _eligibility_check()(node, shape, state.config.all_disabled_filters)
 
 
 @cache

@@ -34,7 +34,7 @@ from ganger.domain.kube.messages import GATED_MESSAGE, PREEMPTED
 from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
 from ganger.domain.kube.uids import kept_uid
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.nodes.plugins.claims.claim_cycle import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
@@ -125,7 +125,7 @@ def as_observed_only(state: State) -> State:
     """A fork of the State of a real cluster in which ganger decides nothing, so that all Pods are queued."""
     assert state.observed is not None
     other = state.fork(share_pods=False)
-    for observed in state.observed.handed_to(()):
+    for observed in state.observed.scheduler_change_events(()):
         _hand_over(other, observed, state.position, state.at)
     return other
 
@@ -688,7 +688,7 @@ def _cluster_observed(state: State, observed: ev.ClusterObserved, position: int,
     before = state.observed
     if before is None and position == 1:
         state.follow(observed)
-    elif before is None or not observed.can_follow(before):
+    elif before is None or not observed.is_update_of(before):
         raise CorruptLog("only the first event can say that the log follows a real cluster")
     elif (before.schedules, before.evicts_others) == (observed.schedules, observed.evicts_others):
         state.follow(observed)
@@ -852,7 +852,7 @@ def _claim_decided(state: State, change: ev.ClaimChange, position: int, at: int)
         if isinstance(change, ev.DevicesDeallocated):
             return  # the devices are free only when the watch shows it
         kept.observed = kept.observed or kept.body
-    kept.body, kept.revision = canonical(manifest), position
+    kept.body, kept.revision = canonical_json(manifest), position
     _claim_object_changed(state, kind, key, position, at)
 
 

@@ -296,7 +296,7 @@ class State:
 
     def profile_of(self, scheduler: str) -> Profile:
         """The profile by which `scheduler` decides, with the score of the policy."""
-        profile = self.config.profile(scheduler)
+        profile = self.config.profile_of(scheduler)
         return profile if self.policy is None else packing(profile)
 
     def peer(self, pod: Pod) -> Peer:

@@ -7,7 +7,7 @@ import msgspec
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
@@ -91,7 +91,7 @@ def declaration_events(
 ) -> list[ObjectObserved | ObjectGone]:
     """Return the events after which `state` has `declarations`. Of two for one kind, the later counts."""
     logged = state.read_objects.get(JOB_KIND.name, {})
-    bodies = {each.metadata.name: canonical(as_manifest(each)) for each in declarations}
+    bodies = {each.metadata.name: canonical_json(as_manifest(each)) for each in declarations}
     dropped = sorted(logged.keys() - bodies.keys()) if drops_others else []
     return [
         *(ObjectGone(key=name, kind=JOB_KIND.name, uid=logged[name].uid) for name in dropped),

@@ -13,7 +13,7 @@ from ganger.advising.logged_advice import last_advice
 from ganger.advising.second_scheduler import SecondScheduler
 from ganger.domain.describing.advice import advice_on
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Advised, Event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
@@ -134,4 +134,4 @@ def finding_digest(advice: Advised) -> bytes:
         *(each.message for each in advice.shapes),
     ]
     found = advice.entity, advice.uid, advice.outcome, advice.agreement, advice.not_judged, texts
-    return hashlib.sha256(canonical(found)).digest()
+    return hashlib.sha256(canonical_json(found)).digest()

@@ -5,7 +5,7 @@ from heapq import merge
 from itertools import islice
 
 from ganger.domain.log.events import ALL_ADVICE, Advised
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.worker.cluster import Cluster
@@ -15,7 +15,7 @@ ADVISED = Advised.__name__
 
 def advice_in(stored: StoredEvent) -> Advised:
     """The payload of `stored`, which must be advice."""
-    advice = CURRENT.event(stored.type, stored.line).payload
+    advice = EVENT_READER.decode_event(stored.type, stored.line).payload
     assert isinstance(advice, Advised)
     return advice
 

@@ -5,7 +5,7 @@ from heapq import merge
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ganger.domain.log.events import VerdictObserved
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM
@@ -144,7 +144,7 @@ def _verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Iterator[_
     ]
     for stored in merge(*histories, key=lambda stored: -stored.position):
         if stored.type == VerdictObserved.__name__:
-            payload = CURRENT.event(stored.type, stored.line).payload
+            payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(payload, VerdictObserved)
             yield _Statement(stored.position, payload)
 

@@ -19,7 +19,7 @@ from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_fo
 from ganger.domain.describing.advice import advice_on, advice_on_binding, with_not_judged
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.nodes.plugins import inter_pod_affinity, pod_topology_spread
 from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.domain.state.queue import Entity
@@ -150,7 +150,7 @@ def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int
     earliest = max(log.position_at(cluster.event(position).at - ATTEMPT_TOLD_WITHIN_US), log.begins_after())
     told: set[tuple[str, str]] = set()
     for stored in log.history(group, after=earliest, until=position):
-        match CURRENT.event(stored.type, stored.line).payload:
+        match EVENT_READER.decode_event(stored.type, stored.line).payload:
             case ev.VerdictObserved() as verdict if _tells_attempt(verdict):
                 about = verdict.subject, verdict.condition
                 if not told or about in told:

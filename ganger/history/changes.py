@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.budgets import Counted
 from ganger.domain.state.conditions import pod_messages, reports_incomplete
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
@@ -80,7 +80,7 @@ class Changes:
         steps = [
             step
             for each in self._cluster.log.read(self.position, self.position + most)
-            for step in fold_and_compare(self._state, CURRENT.event(each.type, each.line))
+            for step in fold_and_compare(self._state, EVENT_READER.decode_event(each.type, each.line))
         ]
         manifests = self._cluster.manifests_at(
             {
@@ -127,9 +127,9 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
         ):
             found = [(POD, pod)]
         case ev.ClaimReserved(consumer=consumer):
-            found = list(map(_split, (*ev.subjects(event.payload), consumer)))
+            found = list(map(_split, (*ev.subjects_of_event(event.payload), consumer)))
         case ev.VolumeChosen() | ev.DevicesAllocated() | ev.DevicesDeallocated():
-            found = list(map(_split, ev.subjects(event.payload)))
+            found = list(map(_split, ev.subjects_of_event(event.payload)))
         case ev.VerdictObserved(subject=subject):
             found = [_split(subject)]
         case other if isinstance(

@@ -12,7 +12,7 @@ import msgspec
 from ganger.domain.findings.phrase import Ref, sees_all
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import PodGroupAdded
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.worker.cluster import Cluster
 
@@ -67,7 +67,7 @@ class GroupTitles:
         stored = next((each for each in events if each.type == PodGroupAdded.__name__), None)
         if stored is None:
             return None
-        added = CURRENT.event(stored.type, stored.line).payload
+        added = EVENT_READER.decode_event(stored.type, stored.line).payload
         assert isinstance(added, PodGroupAdded)
         metadata = msgspec.json.decode(added.object)["metadata"]
         adapter = adapter_of((metadata.get("annotations") or {}).get(SYSTEM, ""))

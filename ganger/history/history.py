@@ -35,7 +35,7 @@ from ganger.domain.log.events import (
     PodUpdated,
     VerdictObserved,
 )
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_pod, read_status
 from ganger.history.gaps import gaps_between
@@ -130,12 +130,12 @@ def entries(
             from ganger.history.read_changes import ReadChanges  # it loads the readers of all jobs
 
             changes = changes or ReadChanges(subject, cluster)
-            change = changes.of(CURRENT.event(stored.type, stored.line).payload, stored)
+            change = changes.of(EVENT_READER.decode_event(stored.type, stored.line).payload, stored)
             assert change is not None
             yield msgspec.structs.replace(_entry(stored, subject, event_at, {}, {}), summary=change.text)
             continue
         if stored.type == VerdictObserved.__name__:
-            verdict = CURRENT.event(stored.type, stored.line).payload
+            verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)
             about, words = (verdict.subject, verdict.condition), (verdict.status, verdict.message)
             if said.get(about) == words:
@@ -179,7 +179,7 @@ def _waits(own: Iterable[StoredEvent]) -> Iterator[_Wait]:
     """The times in which a Pod with the events `own` waited as a member of a group."""
     wait: _Wait | None = None
     for stored in own:
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         match payload:
             case PodAdded(group=str(group), node=None) | BindingFailed(group=str(group)):
                 wait = _Wait(group, stored.position, None)
@@ -250,7 +250,7 @@ def newest_of(
 
 def attempt_of(stored: StoredEvent) -> GroupAttempted:
     """The decoded attempt. Raises CorruptLog if `stored` is another event."""
-    return attempt_in(CURRENT.event(stored.type, stored.line))
+    return attempt_in(EVENT_READER.decode_event(stored.type, stored.line))
 
 
 def decision_of(stored: StoredEvent) -> GroupAttempted | Advised:
@@ -268,7 +268,7 @@ def _entry(
     """The entry for `stored`. `findings` caches attempts to which others refer, by position, and `pods` the
     last manifest of each Pod."""
     envelope = decode_line(stored.line)
-    payload = CURRENT.event(stored.type, stored.line).payload
+    payload = EVENT_READER.decode_event(stored.type, stored.line).payload
     found = None
     if isinstance(payload, GroupAttempted) and payload.same_as is not None:
         found = findings.get(payload.same_as)

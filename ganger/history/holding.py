@@ -15,7 +15,7 @@ from ganger.domain.describing.figures import Holder
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.log.events import PodDeleted, PodPlaced, VerdictObserved
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owner_of
@@ -109,7 +109,7 @@ def attempts_among(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
         if stored.type == ATTEMPT:
             outcome = attempt_of(stored).outcome
         elif stored.type == VerdictObserved.__name__:
-            verdict = CURRENT.event(stored.type, stored.line).payload
+            verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)
             if verdict.status != "False":
                 continue
@@ -154,7 +154,7 @@ def _held(cluster: Cluster, waited: _LastWait | None, since: Moment, until: Mome
     found = {each.subject: each for each in (*holders(first, anything), *gone)}
     found |= {each.subject: each for each in (*overtakers(last, anything), *wait.holders)}
     manifests = {
-        stored.position: CURRENT.event(stored.type, stored.line)
+        stored.position: EVENT_READER.decode_event(stored.type, stored.line)
         for stored in cluster.log.read_positions([each.manifest for each in found.values()])
     }
     held = []
@@ -191,7 +191,7 @@ def _wait_at(state: State, kind: Kind, key: str) -> _LastWait | None:
 def _end(cluster: Cluster, pod: str, started: int, until: Moment) -> int:
     """When a Pod that started at a time ended; `BEYOND` if it had not ended at `until`."""
     for stored in cluster.log.history(pod, until=until.position):
-        if stored.at >= started and ends_pod(CURRENT.event(stored.type, stored.line).payload):
+        if stored.at >= started and ends_pod(EVENT_READER.decode_event(stored.type, stored.line).payload):
             return stored.at
     return BEYOND
 

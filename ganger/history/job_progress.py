@@ -8,7 +8,7 @@ from ganger.domain.describing.contention import started
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.log.events import PodAdded, PodGroupAdded, PodUpdated
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.history.history import phase_in
@@ -59,7 +59,7 @@ def last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
     if subject.partition("/")[0] not in (POD.name, POD_GROUP.name):
         return Counter()
     for stored in log.history(subject, until=until, newest_first=True):
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, PodGroupAdded):
             break  # older events may be about another group of this name
         if isinstance(payload, PodAdded | PodUpdated) and (phase := phase_in(payload)):

@@ -18,7 +18,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, PodNominated
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.stored_manifests import read_metadata
 from ganger.history.history import attempt_in, events_of
@@ -171,4 +171,4 @@ def _preemptor_at(cluster: Cluster, subject: str, position: int) -> Preemptor:
 
 
 def _decoded(events: Iterable[StoredEvent]) -> Iterator[Event]:
-    return (CURRENT.event(stored.type, stored.line) for stored in events)
+    return (EVENT_READER.decode_event(stored.type, stored.line) for stored in events)

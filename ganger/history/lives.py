@@ -9,7 +9,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.stored_manifests import read_group
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
@@ -39,7 +39,7 @@ def lives_of(events: Iterable[StoredEvent], subject: str) -> list[Life]:
     lives = [Life()]
     life_of_pod: dict[str, Life] = {}
     for stored in events:
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         metadata, life = _own_metadata(payload, subject), lives[-1]
         is_replaced = metadata is not None and life.uid not in (None, metadata.get("uid"))
         if is_replaced or (life.deletion and (metadata or isinstance(payload, ev.Added | ev.PodAdded))):
@@ -74,7 +74,7 @@ def events_below(log: EventLog, composite: str, until: int) -> Iterator[StoredEv
     children: dict[str, dict[str, set[int]]] = {}
     for kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
         for stored in (each for each in log.of_type(f"{kind}Added", until=until) if _PARENT in each.line):
-            added = CURRENT.event(stored.type, stored.line).payload
+            added = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(added, ev.Added)
             group = read_group(added.object, kind, arrival=0, created_us=0)
             siblings = children.setdefault(f"{COMPOSITE_POD_GROUP.name}/{group.above}", {})

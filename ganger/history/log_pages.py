@@ -7,7 +7,7 @@ import msgspec
 
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import VERSIONS, Payload
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ def _decoded(stored: StoredEvent) -> LoggedEvent:
         batch=line.batch,
         cause=line.cause,
         index=line.index,
-        payload=CURRENT.event(stored.type, stored.line).payload,
+        payload=EVENT_READER.decode_event(stored.type, stored.line).payload,
         position=line.position,
         subjects=line.subjects,
         type=stored.type,

@@ -22,7 +22,7 @@ from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owner_of
@@ -268,7 +268,7 @@ def _bound(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], 
                 break
     starts = []
     for stored in log.read_positions(list(entities)):
-        bound = CURRENT.event(stored.type, stored.line).payload
+        bound = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(bound, PodBound | PodAssumed):
             entity = entities[stored.position]
             starts.append(_Start(stored.position, stored.at, entity, bound.pod, bound.node))
@@ -281,7 +281,7 @@ def _placed(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start],
     read = 0
     for stored in log.of_type(PLACEMENT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True):
         read += 1
-        placed = CURRENT.event(stored.type, stored.line).payload
+        placed = EVENT_READER.decode_event(stored.type, stored.line).payload
         assert isinstance(placed, PodPlaced)
         subject = f"Pod/{placed.pod}" if placed.group is None else f"{POD_GROUP}/{placed.group}"
         if not wait.has_seen(subject):
@@ -298,7 +298,7 @@ def _occupants(
     created = newest_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
     if created is None:
         return None
-    manifest = manifest_in(CURRENT.event(created.type, created.line))
+    manifest = manifest_in(EVENT_READER.decode_event(created.type, created.line))
     born = parse_rfc3339(manifest["metadata"]["creationTimestamp"])
     amount = effective_requests(manifest["spec"]).get(contention.resource, 0)
     if born <= contention.since or not amount:

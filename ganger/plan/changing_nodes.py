@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.plan.load import Load, Node, NodeChange
 from ganger.plan.node_pool import are_twins, renamed, selects_by_name
 from ganger.plan.repeated_refusals import UnloggedCluster
@@ -91,7 +91,7 @@ class ChangingNodes:
         node, name = self._nodes[number], self._names[number]
         if manifest is None:
             whole = msgspec.json.decode(self._manifests.pop(name))
-            manifest = canonical({**whole, "spec": {**(whole.get("spec") or {}), "unschedulable": True}})
+            manifest = canonical_json({**whole, "spec": {**(whole.get("spec") or {}), "unschedulable": True}})
             self._leaving[name] = None
         else:
             self._manifests[name] = manifest = manifest if name == node.name else renamed(manifest, name)

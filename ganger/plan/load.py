@@ -15,7 +15,7 @@ from ganger.domain.gpus.counts import GpuCounts
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import LATEST, SECOND
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Event, NodeAdded
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.quota.objects import KueuePodSet
@@ -265,7 +265,7 @@ class Templates(dict[Template, int]):
         """The number of a template like that of `number`, with these activeDeadlineSeconds."""
         template = self._in_order[number]
         spec = {**msgspec.json.decode(template.spec), "activeDeadlineSeconds": seconds}
-        return self[replace(template, spec=canonical(spec))]
+        return self[replace(template, spec=canonical_json(spec))]
 
     def without_selected(self, number: int, labels: set[str]) -> int:
         """The number of a template like that of `number`, whose nodeSelector has none of `labels`."""
@@ -273,7 +273,7 @@ class Templates(dict[Template, int]):
         kept = {
             key: value for key, value in (spec.pop("nodeSelector", None) or {}).items() if key not in labels
         }
-        return self[replace(template, spec=canonical({**spec, "nodeSelector": kept} if kept else spec))]
+        return self[replace(template, spec=canonical_json({**spec, "nodeSelector": kept} if kept else spec))]
 
     def of(
         self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
@@ -283,7 +283,7 @@ class Templates(dict[Template, int]):
         annotations = metadata.get("annotations") or {}
         return self[
             Template(
-                canonical({field: value for field, value in spec.items() if field not in without}),
+                canonical_json({field: value for field, value in spec.items() if field not in without}),
                 metadata["namespace"],
                 tuple(sorted((metadata.get("labels") or {}).items())),
                 tuple((name, annotations[name]) for name in notes if name in annotations),
@@ -326,7 +326,7 @@ def load_of_trace(trace: Trace) -> Load:
         )
     return Load(
         begin_us=START,
-        nodes=tuple(Node(each["metadata"]["name"], canonical(each)) for each in trace.nodes),
+        nodes=tuple(Node(each["metadata"]["name"], canonical_json(each)) for each in trace.nodes),
         templates=tuple(templates),
         jobs=tuple(jobs),
         is_recorded=any(job.waited_us is not None for job in jobs),

@@ -16,7 +16,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
 from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import so_many
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended
 from ganger.plan.load import CannotPlan, Load, Node
@@ -50,7 +50,7 @@ def with_nodes_like(load: Load, has: Mapping[str, str], most: int | None = None)
     allocatable = {**without_limits(requests.values()), **has}
     names = (f"node-{number:05}" for number in range(count if most is None else min(count, max(most, 1))))
     return replace(
-        load, nodes=tuple(Node(name, canonical(node_manifest(name, allocatable, {}))) for name in names)
+        load, nodes=tuple(Node(name, canonical_json(node_manifest(name, allocatable, {}))) for name in names)
     )
 
 
@@ -119,7 +119,7 @@ def renamed(manifest: bytes, name: str) -> bytes:
     """The manifest of a node, for another node with this name."""
     whole = msgspec.json.decode(manifest)
     labels = {**(whole["metadata"].get("labels") or {}), _HOSTNAME: name}
-    return canonical({**whole, "metadata": {"name": name, "labels": labels}})
+    return canonical_json({**whole, "metadata": {"name": name, "labels": labels}})
 
 
 def are_twins(one: NodeFacts, other: NodeFacts) -> bool:

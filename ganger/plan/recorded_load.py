@@ -12,8 +12,8 @@ from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
 from ganger.domain.kube.taints import may_be_tolerated
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state import objects
 from ganger.domain.state.deadlines import longest_run
 from ganger.domain.state.state import State
@@ -50,7 +50,7 @@ def load_of_store(cluster: Cluster, since: Moment | None, until: Moment | None) 
     reading = LoadReading(cluster, state, None if until is None else until.now)
     begin = since.now if since is not None and since.position else state.at
     for stored in cluster.log.read(state.position, cluster.state.position):
-        event = CURRENT.event(stored.type, stored.line)
+        event = EVENT_READER.decode_event(stored.type, stored.line)
         begin = begin or event.at
         reading.see(event)
     return reading.load(begin)
@@ -268,7 +268,7 @@ def config_of_store(state: State) -> ev.SchedulerConfigured:
     """How the cluster decides, for Pods that name no scheduler. Of another scheduler, a log knows nothing."""
     if state.others_decide:
         return ev.SchedulerConfigured()
-    profile = state.config.profile((state.schedules or state.config.scheduler_names)[0])
+    profile = state.config.profile_of((state.schedules or state.config.scheduler_names)[0])
     profiles = () if profile == DEFAULT_PROFILE else (profile,)
     return msgspec.structs.replace(state.config, scheduler_names=(DEFAULT_SCHEDULER,), profiles=profiles)
 
@@ -325,7 +325,7 @@ class RecordedNodes:
         """With the changes up to `last`. A node that is older than `begin` is there from the beginning."""
         kept = {name: [x for x in versions if x.at <= last] for name, versions in self._versions.items()}
         found = cluster.manifests_at([x.position for versions in kept.values() for x in versions if x.facts])
-        manifests = {position: canonical(manifest) for position, manifest in found.items()}
+        manifests = {position: canonical_json(manifest) for position, manifest in found.items()}
         nodes = []
         for name, versions in kept.items():
             if not versions:
@@ -417,7 +417,7 @@ class RecordedQueues:
         self._note(NAMESPACE.name, name, {"metadata": {"name": name, "labels": labels}}, 0)
 
     def _note(self, kind: str, key: str, manifest: dict[str, Any] | None, created: int) -> None:
-        body, at = None if manifest is None else canonical(manifest), self._state.at
+        body, at = None if manifest is None else canonical_json(manifest), self._state.at
         if body != self._last.get((kind, key)):
             self._changes.append(
                 (at if (kind, key) in self._last else created, QueueChange(at, kind, key, body))

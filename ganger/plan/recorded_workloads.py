@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.gangs.memberships import also_called
 from ganger.domain.quota.objects import KueueWorkload
 from ganger.domain.state import objects
@@ -236,7 +236,9 @@ class RecordedWorkloads:
             metadata = {"namespace": workload.namespace, "labels": labels}
             template = self._templates.of({"metadata": metadata, "spec": spec}, without=NOT_OF_A_POD)
             at = queued.created
-            pod = objects.Pod("", "", read_template(canonical(spec)), None, None, "Pending", 0, 0, 0, at, at)
+            pod = objects.Pod(
+                "", "", read_template(canonical_json(spec)), None, None, "Pending", 0, 0, 0, at, at
+            )
             yield from (
                 RecordedPod(pod, template, None, False, at, groups=queued.groups) for _ in range(pods.count)
             )

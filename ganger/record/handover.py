@@ -49,8 +49,8 @@ def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
     """
     assert state.observed is not None, "a recorder has begun the log"
     if role is None:
-        return state.observed.handed_to(())
-    return state.observed.handed_to((role.name,), evicts_others=role.evicts_others)
+        return state.observed.scheduler_change_events(())
+    return state.observed.scheduler_change_events((role.name,), evicts_others=role.evicts_others)
 
 
 def refuse_while_scheduled(cluster: Cluster) -> None:

@@ -5,7 +5,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.log.events import CLUSTER, NotWatched
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 
@@ -21,7 +21,7 @@ def gaps_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
     """All gaps of the log up to position `until`, each of one kind, by their beginning."""
     found: dict[tuple[int, str], LoggedGap] = {}
     for stored in log.history(CLUSTER, until=until):
-        fact = CURRENT.event(stored.type, stored.line).payload
+        fact = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(fact, NotWatched):
             for kind in fact.kinds:
                 known = found.get((fact.since, kind))

@@ -253,7 +253,7 @@ class Recorder:
                 self._accept(arrival)
         self._facts += self._gaps.due(self._now())
         if (observed := self._cluster.state.observed) is not None:
-            self._facts += observed.changed_to(ClusterVersion(self._reflectors.minor, "server"))
+            self._facts += observed.version_change_events(ClusterVersion(self._reflectors.minor, "server"))
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
         if self._hook is None:

@@ -32,8 +32,8 @@ from ganger.domain.log.events import (
     PreemptionPaused,
     VolumeChosen,
 )
-from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
@@ -243,7 +243,7 @@ class _Replay:
             divergence = self._compare(stored, self._checker.check(stored))
             if divergence is not None:
                 break
-            event = CURRENT.event(stored.type, stored.line)
+            event = EVENT_READER.decode_event(stored.type, stored.line)
             self._again.see(event)
             fold(self._state, (event,))
             self._compare_snapshot(stored)
@@ -316,11 +316,11 @@ class _Replay:
         """The payload of `stored`, encoded by this program."""
         if envelope.version == VERSIONS[stored.type]:
             return bytes(envelope.payload)
-        return _encode(CURRENT.event(stored.type, stored.line).payload)
+        return _encode(EVENT_READER.decode_event(stored.type, stored.line).payload)
 
     def _can_decide(self, attempt: GroupAttempted | Advised) -> bool:
         """Whether to repeat `attempt`. If not, it is counted."""
-        if not is_decided_again(attempt.scheduler):
+        if not is_replayed_by_default(attempt.scheduler):
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1
             if not self._against_current:
                 return False

@@ -19,7 +19,7 @@ from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import LISTS, lacks_other_namespaces
 from ganger.history.gaps import OVERDUE_US, gap_notes
@@ -178,7 +178,7 @@ def _resumed(
 
 
 def _events(log: EventLog, after: int, until: int) -> Iterator[Event]:
-    return (CURRENT.event(each.type, each.line) for each in log.read(after, until))
+    return (EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, until))
 
 
 def _save(cluster: Cluster, cache: ReportCache, position: int, body: bytes, closed: Sequence[JobRow]) -> bool:

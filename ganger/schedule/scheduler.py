@@ -89,7 +89,7 @@ class Configuring:
 
 def _effect(config: SchedulerConfigured) -> object:
     """Equal for configurations that decide alike. In a real cluster, only `--name` chooses the Pods."""
-    profiles = {name: config.profile(name) for name in config.scheduler_names}
+    profiles = {name: config.profile_of(name) for name in config.scheduler_names}
     own = {name: profile for name, profile in profiles.items() if profile != DEFAULT_PROFILE}
     return replace(config, scheduler_names=(), profiles=()), own
 

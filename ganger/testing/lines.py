@@ -8,8 +8,8 @@ import msgspec
 
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line, encode_line
-from ganger.domain.log.hash_chain import GENESIS, chain
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
 from ganger.replay.replay import DECIDED, ArchivedLog, Source
@@ -31,7 +31,7 @@ class Lines:
         previous = GENESIS if beginning is None else beginning.head.hash
         for line in lines:
             read = decode_line(line)
-            previous = chain(previous, line)
+            previous = chained_hash(previous, line)
             self.stored.append(StoredEvent(read.position, read.kind, read.at, line, previous))
 
     def beginning(self) -> Start | None:
@@ -53,7 +53,7 @@ def source_of(log: Log) -> Source:
 
 def events_of(source: Source) -> list[ev.Event]:
     """The events of a log, oldest first."""
-    return [CURRENT.event(each.type, each.line) for each in source.events()]
+    return [EVENT_READER.decode_event(each.type, each.line) for each in source.events()]
 
 
 def manifest_in(event: ev.Event, field: str = "object") -> Manifest:
@@ -88,6 +88,6 @@ def _lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[bytes]:
     lines, batch = [], 1
     for event in events:
         batch = event.position if event.position in firsts else batch
-        written = draft(event.payload, actor="test")
+        written = draft_event(event.payload, actor="test")
         lines.append(encode_line(written, position=event.position, batch=batch, at=event.at))
     return lines

@@ -262,7 +262,7 @@ class LoggedObjects:
         if node not in self.nodes:
             return "the node does not exist"
         spec, labels = self.nodes[node].get("spec", {}), self.nodes[node]["metadata"].get("labels", {})
-        off = self.config.profile(pod.scheduler).disabled_filters
+        off = self.config.profile_of(pod.scheduler).disabled_filters
         if "NodeUnschedulable" not in off and spec.get("unschedulable") and not pod.tolerates(_CORDON):
             return "the node is cordoned"
         for taint in () if "TaintToleration" in off else spec.get("taints", ()):
@@ -276,7 +276,7 @@ class LoggedObjects:
         self, pod: LoggedPod, node: str, others: Iterable[LoggedPod]
     ) -> Iterator[tuple[str, Fraction, Fraction]]:
         """Yield each resource that limits `pod` on `node`, with the request and what `others` leave free."""
-        off = self.config.profile(pod.scheduler).disabled_filters
+        off = self.config.profile_of(pod.scheduler).disabled_filters
         allocatable = _thousandths(self.nodes[node].get("status", {}).get("allocatable", {}))
         used = sum((each.requests for each in others), Counter[str]())
         for name, request in (+pod.requests).items():
@@ -300,7 +300,7 @@ class LoggedObjects:
         if (
             self.config.gpu
             or self._has_device_classes
-            or self.config.profile(first.scheduler).added_filters
+            or self.config.profile_of(first.scheduler).added_filters
             or not all(pod.is_simple for pod in (*pods, *others))
             or any(_demands(pod) != _demands(first) for pod in pods)
             or any(pod.scheduler != first.scheduler for pod in members)

@@ -27,7 +27,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
@@ -339,7 +339,10 @@ class ClusterMachine(RuleBasedStateMachine):
     @invariant()
     def the_rules_hold(self) -> None:
         stored = self.cluster.log.read(len(self._rules.events))
-        assert_none(self._rules.follow([CURRENT.event(each.type, each.line) for each in stored]), self._log)
+        assert_none(
+            self._rules.follow([EVENT_READER.decode_event(each.type, each.line) for each in stored]),
+            self._log,
+        )
 
     @invariant()
     def the_log_says_it_all(self) -> None:

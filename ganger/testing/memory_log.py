@@ -5,7 +5,7 @@ import msgspec
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -25,7 +25,7 @@ def fact(manifest: Manifest, change: str = "Added") -> ev.Payload:
         **manifest,
         "metadata": {"uid": f"uid-of-{manifest['metadata']['name']}", **manifest["metadata"]},
     }
-    fields: Manifest = {"key": key_of(manifest), "object": msgspec.Raw(canonical(stored))}
+    fields: Manifest = {"key": key_of(manifest), "object": msgspec.Raw(canonical_json(stored))}
     if manifest["kind"] == "Pod":
         spec = manifest["spec"]
         name = spec.get("schedulingGroup", {}).get("podGroupName")

@@ -18,7 +18,7 @@ from ganger.domain.kube.node_selectors import selects
 from ganger.domain.kube.taints import NO_EXECUTE, tolerated, written
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import number_of
-from ganger.domain.log.envelope import USER, canonical
+from ganger.domain.log.envelope import USER, canonical_json
 from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, counted_among
 from ganger.domain.state.objects import Pod
@@ -196,7 +196,7 @@ def made_again(
         spec["nodeName"] = node
     body = {**manifest, "metadata": metadata, "spec": spec, "status": {"phase": "Pending"}}
     key = f"{metadata['namespace']}/{name}"
-    return PodAdded(key=key, group=group, node=node, object=Raw(canonical(body)))
+    return PodAdded(key=key, group=group, node=node, object=Raw(canonical_json(body)))
 
 
 def _controller(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
 from ganger.domain.log.envelope import OBSERVER, SCHEDULER, Draft
 from ganger.domain.log.events import Event, Payload
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.log import Alongside, AppendOutcome, EventLog
@@ -60,7 +60,7 @@ class CommittingLog(FoldedLog):
                 epoch=epoch,
                 snapshot_position=decision.snapshot,
                 guard=lambda tail: all(
-                    still_holds(decision, CURRENT.event(stored.type, stored.line), self.state)
+                    still_holds(decision, EVENT_READER.decode_event(stored.type, stored.line), self.state)
                     for stored in tail
                 ),
             )
@@ -102,7 +102,7 @@ class CommittingLog(FoldedLog):
         with self.lock:
             at = self.clock.now()
             appended = self._log_for_append().append(
-                [draft(payload, actor=actor, cause=cause) for payload in payloads],
+                [draft_event(payload, actor=actor, cause=cause) for payload in payloads],
                 at=at,
                 expected=self.state.position,
                 epoch=epoch,
@@ -120,7 +120,7 @@ class CommittingLog(FoldedLog):
         `listing` means that more of the same list follows, so no snapshot is saved until a batch without it.
         Raises Unfoldable, and writes nothing, if the fold cannot take one of `payloads`.
         """
-        drafts = [draft(payload, actor=OBSERVER) for payload in payloads]
+        drafts = [draft_event(payload, actor=OBSERVER) for payload in payloads]
 
         def admit() -> tuple[list[Exception | None], list[AdmittedRequest]]:
             return [None], [AdmittedRequest(0, payloads, AppendedBatch(drafts=drafts, at=self.clock.now()))]
@@ -219,7 +219,7 @@ class CommittingLog(FoldedLog):
 
 
 def _drafts(decision: "Decision") -> list[Draft]:
-    return [draft(payload, actor=SCHEDULER, cause=decision.cause) for payload in decision.payloads]
+    return [draft_event(payload, actor=SCHEDULER, cause=decision.cause) for payload in decision.payloads]
 
 
 def _events(payloads: Sequence[Payload], first: int, at: int) -> list[Event]:

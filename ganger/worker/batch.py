@@ -12,7 +12,7 @@ from ganger.domain.admission.deletion import Removal, delete, ended, release
 from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_in
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.objects import TERMINAL_PHASES, Group, PriorityClassFacts
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_priority_class
@@ -144,7 +144,7 @@ class Batch:
                 classes.pop(name, None)
                 manifest = self._changed["PriorityClass", name]
                 if manifest is not None:
-                    classes[name] = read_priority_class(msgspec.Raw(canonical(manifest)))
+                    classes[name] = read_priority_class(msgspec.Raw(canonical_json(manifest)))
         return classes
 
     def active_pods_of(self, group_key: str) -> bool:
@@ -245,7 +245,7 @@ class Batch:
         """Set `phase` and `startTime` of a Pod, as the kubelet does."""
         pod = self._state.pods[key]
         self.payloads.append(
-            ev.PodUpdated(key=key, group=pod.group, node=pod.node, status=msgspec.Raw(canonical(status)))
+            ev.PodUpdated(key=key, group=pod.group, node=pod.node, status=msgspec.Raw(canonical_json(status)))
         )
         if status["phase"] in TERMINAL_PHASES and pod.group in self._state.deleting_groups:
             stored = as_stored(pod, self._manifest_at(pod.manifest))
@@ -322,7 +322,7 @@ class Batch:
         if removal.object["metadata"].get("finalizers") == before["metadata"].get("finalizers"):
             fields["deletion"] = ev.Deletion(at=self.now, grace=removal.grace)
         else:
-            fields["object"] = msgspec.Raw(canonical(removal.object))
+            fields["object"] = msgspec.Raw(canonical_json(removal.object))
         return ev.PAYLOADS[f"{removal.kind.name}Updated"](**fields)
 
     def _record(self, kind: Kind, key: str, manifest: dict[str, Any] | None) -> None:
@@ -355,7 +355,7 @@ def _is_active_member(pod: Mapping[str, Any], group: str) -> bool:
 
 
 def _object_payload(kind: Kind, change: str, key: str, manifest: dict[str, Any]) -> ev.Payload:
-    fields: dict[str, Any] = {"key": key, "object": msgspec.Raw(canonical(manifest))}
+    fields: dict[str, Any] = {"key": key, "object": msgspec.Raw(canonical_json(manifest))}
     if kind is POD:
         fields |= _pod_fields(manifest)
     return ev.PAYLOADS[f"{kind.name}{change}"](**fields)

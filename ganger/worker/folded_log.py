@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from ganger.domain.errors import CorruptLog, Expired
 from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
@@ -167,17 +167,17 @@ class FoldedLog:
         stored = self.log.get(position)
         if stored is None:
             raise Expired(f"there is no event at position {position}")
-        return CURRENT.event(stored.type, stored.line)
+        return EVENT_READER.decode_event(stored.type, stored.line)
 
     def events_at(self, positions: Collection[int]) -> dict[int, Event]:
         """The events at those of `positions` that the log has."""
         stored = self.log.read_positions(list(positions))
-        return {each.position: CURRENT.event(each.type, each.line) for each in stored}
+        return {each.position: EVENT_READER.decode_event(each.type, each.line) for each in stored}
 
     def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
         if after == 0 and (begins := self.log.begins_after()):
             raise before_beginning(0, begins)
-        return (CURRENT.event(stored.type, stored.line) for stored in self.log.read(after, until))
+        return (EVENT_READER.decode_event(stored.type, stored.line) for stored in self.log.read(after, until))
 
     def _fold_and_publish(self, events: Sequence[Event]) -> None:
         start_position = self.state.position
@@ -297,6 +297,8 @@ def save_missing_snapshots(log: EventLog) -> None:
     newest, head = snapshots.load().snapshot, log.head().position
     state = first_state(log) if newest is None else decode_state(newest.body)
     while (due := state.position + snapshot_every(state)) <= head:
-        state = fold(state, (CURRENT.event(each.type, each.line) for each in log.read(state.position, due)))
+        state = fold(
+            state, (EVENT_READER.decode_event(each.type, each.line) for each in log.read(state.position, due))
+        )
         if (last := log.get(due)) is not None:
             snapshots.save(due, last.hash, encode_state(state))

@@ -11,8 +11,8 @@ from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
 from ganger.domain.log.envelope import OBSERVER, encode_line
-from ganger.domain.log.events import Event, Payload, subjects
-from ganger.domain.log.upcasters import draft
+from ganger.domain.log.events import Event, Payload, subjects_of_event
+from ganger.domain.log.upcasters import draft_event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.store.beginnings import Start
@@ -45,7 +45,7 @@ class UnwrittenLog(EventLog):
             self._store = self._opened()
             for at, together in groupby(self.events, key=lambda event: event.at):
                 while part := list(islice(together, PAGE)):
-                    self.append([draft(event.payload, actor=OBSERVER) for event in part], at=at)
+                    self.append([draft_event(event.payload, actor=OBSERVER) for event in part], at=at)
         return self._store
 
     @contextmanager
@@ -100,14 +100,14 @@ class UnwrittenLog(EventLog):
     def _index(self) -> dict[str, list[int]]:
         """The positions of the events about each subject."""
         for event in self.events[self._indexed :]:
-            for subject in subjects(event.payload):
+            for subject in subjects_of_event(event.payload):
                 self._about.setdefault(subject, []).append(event.position)
         self._indexed = len(self.events)
         return self._about
 
     def _stored(self, position: int) -> StoredEvent:
         event = self.events[position - 1]
-        drafted = draft(event.payload, actor=OBSERVER)
+        drafted = draft_event(event.payload, actor=OBSERVER)
         line = encode_line(drafted, position=position, batch=position, at=event.at)
         return StoredEvent(position, drafted.type, event.at, line, b"")
 

@@ -6,7 +6,7 @@ import msgspec
 import sqlalchemy as sa
 from alembic import op
 
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 
 revision: str = "0008"
 down_revision: str | None = "0007"
@@ -36,12 +36,12 @@ def downgrade() -> None:
 def _as_if_imported(stream: int, begins: int, start: bytes, checksums: bytes) -> None:
     """Leave only the carried events before the beginning, with the hashes of the beginning's own chain."""
     run = op.get_bind().execute
-    carried, digest = msgspec.msgpack.decode(checksums), chain(GENESIS, start)
+    carried, digest = msgspec.msgpack.decode(checksums), chained_hash(GENESIS, start)
     old, bounds = "WHERE stream_id = :stream AND position <= :begins", {"stream": stream, "begins": begins}
     for (position,) in run(sa.text(f"SELECT position FROM events {old} ORDER BY position"), bounds).all():
         key = {"stream": stream, "position": position}
         if position in carried:
-            digest = chain(digest, run(sa.text(f"SELECT line FROM events {_EVENT}"), key).scalar_one())
+            digest = chained_hash(digest, run(sa.text(f"SELECT line FROM events {_EVENT}"), key).scalar_one())
             run(sa.text(f"UPDATE events SET hash = :hash {_EVENT}"), {**key, "hash": digest})
         else:
             run(sa.text(f"DELETE FROM events {_EVENT}"), key)

@@ -14,8 +14,8 @@ from typing import BinaryIO, Final
 import msgspec
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import canonical, decode_line
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.envelope import canonical_json, decode_line
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginnings import Beginning, Start, read_state_line
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
@@ -148,7 +148,7 @@ def header_line(stream: str, start: Beginning | None, last: Head, *, redacted: b
         stream=stream,
         version=VERSION if start is None and not redacted else WINDOW_VERSION,
     )
-    return canonical(header) + b"\n"
+    return canonical_json(header) + b"\n"
 
 
 def start_rows(start: Beginning | None) -> Iterator[bytes]:
@@ -215,11 +215,11 @@ def _parse_start(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]) -> S
 
 def _carried(header: ArchiveHeader, start: Start, lines: Iterator[tuple[int, bytes]]) -> Iterator[Content]:
     """The carried events. Their hashes are those of the beginning's own chain."""
-    digest, position = chain(GENESIS, start.line), 0
+    digest, position = chained_hash(GENESIS, start.line), 0
     for number in range(3, header.start_lines + 2):
         _, raw = next(lines, (number, b""))
         line = _start_line(header, raw, number, digest)
-        digest = chain(digest, line)
+        digest = chained_hash(digest, line)
         try:
             envelope = decode_line(line)
         except msgspec.DecodeError as error:
@@ -237,7 +237,7 @@ def _start_line(header: ArchiveHeader, raw: bytes, number: int, before: bytes) -
     if not raw:
         raise BadArchive(f"the file is cut off: it should have {header.start_lines} start lines", line=number)
     line, digest = _split(raw, _START, number, None)
-    if digest != chain(before, line):
+    if digest != chained_hash(before, line):
         raise BadArchive("the hash does not match the line and the hash before it", line=number)
     return line
 
@@ -262,7 +262,7 @@ def parse_header(line: bytes) -> ArchiveHeader:
         )
     try:
         header = msgspec.json.decode(line, type=ArchiveHeader)
-        if canonical(header) + b"\n" != line:
+        if canonical_json(header) + b"\n" != line:
             raise ValueError("it is not in canonical form")
         _parse_hash(header.chain_hash)
         _check_header(header)

@@ -24,7 +24,7 @@ import msgspec
 from sqlalchemy import Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.store.beginning_rows import Origin, read_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import Head
@@ -199,7 +199,7 @@ def _of_all(done: int, total: int, progress: Progress | None) -> Told | None:
 
 
 def _line(value: msgspec.Struct) -> bytes:
-    return canonical(value) + b"\n"
+    return canonical_json(value) + b"\n"
 
 
 # Writing

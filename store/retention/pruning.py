@@ -12,7 +12,7 @@ from sqlalchemy import Column, Connection, bindparam, delete, exists, func, sele
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_checksums, write_start
 from ganger.store.beginnings import Start, checksum_of
 from ganger.store.brief_lock import briefly_locked
@@ -46,10 +46,10 @@ def cut(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -
 
     Raises StoreLocked, and changes nothing, if it no longer begins after position `expected`.
     """
-    start_hash, checksums = chain(GENESIS, start.line), {}
+    start_hash, checksums = chained_hash(GENESIS, start.line), {}
     for first in range(0, len(carried), PAGE):
         for event in log.read_positions(carried[first : first + PAGE]):
-            start_hash = chain(start_hash, event.line)
+            start_hash = chained_hash(start_hash, event.line)
             checksums[event.position] = checksum_of(event)
     with log.store.writing() as connection:
         stream_id = log.store.backend.lock_stream(connection, log.stream).id

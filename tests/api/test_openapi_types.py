@@ -17,9 +17,9 @@ from datamodel_code_generator import DataModelType, InputFileType, generate
 from jsonschema import Draft202012Validator
 from msgspec import inspect as info
 
-from ganger.domain.log.envelope import Draft, canonical
+from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.domain.log.events import PAYLOADS, VERSIONS
-from ganger.domain.log.upcasters import draft
+from ganger.domain.log.upcasters import draft_event
 from support.objects.build import START
 from support.objects.two_tenants import simulate
 from support.paths import REPO, TESTS
@@ -84,7 +84,9 @@ def _example(of: info.Type, *, is_full: bool) -> Any:
 
 
 def _drafts_of_all_types(*, is_full: bool) -> list[Draft]:
-    return [draft(_example(info.type_info(each), is_full=is_full), actor="t") for each in PAYLOADS.values()]
+    return [
+        draft_event(_example(info.type_info(each), is_full=is_full), actor="t") for each in PAYLOADS.values()
+    ]
 
 
 # Events
@@ -103,7 +105,7 @@ def test_events_of_earlier_versions_are_sent_as_described(api: Api, document: Js
         with zstandard.open(file, "rt") as lines:
             for event in (row["event"] for row in map(json.loads, lines) if "event" in row):
                 if event["version"] < VERSIONS[event["type"]]:
-                    older[canonical(event["payload"])] = event
+                    older[canonical_json(event["payload"])] = event
     drafts = [
         Draft(type=each["type"], version=each["version"], subjects=(), payload=payload, actor="t")
         for payload, each in older.items()

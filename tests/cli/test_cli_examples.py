@@ -10,7 +10,7 @@ import pytest
 
 from examples.incidents.make import INCIDENTS, make
 from ganger.domain.log.events import Payload
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.replay.replay import ArchivedLog
 from support.commands.cli_world import Ganger, Golden
 
@@ -78,7 +78,7 @@ def test_the_log_is_what_is_made(name: str, made: Path) -> None:
 
 
 def _events(path: Path) -> list[tuple[int, int, Payload]]:
-    events = (CURRENT.event(stored.type, stored.line) for stored in ArchivedLog(path).events())
+    events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in ArchivedLog(path).events())
     return [(event.position, event.at, event.payload) for event in events]
 
 

@@ -16,8 +16,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.log.envelope import canonical
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.domain.state.snapshots.codec import FORMAT
 from ganger.testing.manifests import budget, configuration, leaf, priority_class, within
 from support.commands.cli_world import MemoryCluster
@@ -78,8 +78,8 @@ def file_of(events: Sequence[Event]) -> bytes:
     """The `ganger-log` file of `events`, whatever they are, with a chain that holds."""
     digest, rows = GENESIS, []
     for event in events:
-        line = canonical(event)
-        digest = chain(digest, line)
+        line = canonical_json(event)
+        digest = chained_hash(digest, line)
         rows.append(b'{"hash":"%b","event":%b}\n' % (digest.hex().encode(), line))
     header = {
         "chainHash": GENESIS.hex(),
@@ -90,7 +90,7 @@ def file_of(events: Sequence[Event]) -> bytes:
         "stream": "default",
         "version": 1,
     }
-    return canonical(header) + b"\n" + b"".join(rows)
+    return canonical_json(header) + b"\n" + b"".join(rows)
 
 
 ODD_NUMBERS = (0, -1, 2**62, 2**64, 1.5)
@@ -180,11 +180,11 @@ def test_a_window_has_all_that_it_refers_to(window: list[bytes], data: st.DataOb
     if data.draw(st.booleans()):
         carried.insert(number, data.draw(changes(event)))
     digest, rows = GENESIS, []
-    for line in (window[1][83:-1], *map(canonical, carried)):
-        digest = chain(digest, line)
+    for line in (window[1][83:-1], *map(canonical_json, carried)):
+        digest = chained_hash(digest, line)
         rows.append(b'{"hash":"%b","start":%b}' % (digest.hex().encode(), line))
     header |= {"startLines": len(rows), "startHash": digest.hex()}
-    file = b"\n".join([canonical(header), *rows, *window[1 + count :], b""])
+    file = b"\n".join([canonical_json(header), *rows, *window[1 + count :], b""])
     check_import(data, file, event)
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import PodBound
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
@@ -86,7 +86,7 @@ def assert_whole(cluster: Cluster) -> None:
     """What a killed worker has left: whole batches of whole gangs, in a log that holds."""
     bound: dict[int, dict[str, int]] = {}
     for stored in cluster.log.read():
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, PodBound):
             batch = bound.setdefault(decode_line(stored.line).batch, {})
             batch[payload.group or ""] = batch.get(payload.group or "", 0) + 1

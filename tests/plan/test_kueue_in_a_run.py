@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.cli.policies import config_of_policy
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.plan.load import Delays, Node, QueueChange, Workload, load_of_trace
 from ganger.plan.queues.jobs import QueuedJobs
@@ -27,7 +27,7 @@ SPOT = {"key": "spot", "effect": "NoSchedule"}
 
 
 def change(kind, name, at=0, **spec):
-    manifest = canonical({"metadata": {"name": name, "namespace": "default"}, "spec": spec})
+    manifest = canonical_json({"metadata": {"name": name, "namespace": "default"}, "spec": spec})
     return QueueChange(
         START + at * SECOND, kind, f"default/{name}" if kind == "LocalQueue" else name, manifest
     )
@@ -124,7 +124,7 @@ def test_pods_get_the_labels_and_tolerations_of_their_flavor():
     flavors = [change("ResourceFlavor", "spot", nodeLabels={"pool": "spot"}, tolerations=[SPOT])]
     load = load_of([*flavors, queue("a", 16, flavors=["spot", "any"])], [*TWO, job("a", 8, 20)], nodes=2)
     spot = Node(
-        "spot", canonical({**node("spot", gpu=8, labels={"pool": "spot"}), "spec": {"taints": [SPOT]}})
+        "spot", canonical_json({**node("spot", gpu=8, labels={"pool": "spot"}), "spec": {"taints": [SPOT]}})
     )
     assert_waits(replace(load, nodes=(*load.nodes, spot)), [0, 90, 0])
 

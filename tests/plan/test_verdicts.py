@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.plan.goal import Goal, replayed, why_far
 from ganger.plan.job_sets import job_sets
 from ganger.plan.load import QueueChange, Workload
@@ -35,7 +35,7 @@ def test_the_sets_of_jobs(jobs, like, expected):
 def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
     def change(kind, name, spec):
         manifest = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": kind, "metadata": {"name": name}}
-        return QueueChange(0, kind, name, canonical({**manifest, "spec": spec}))
+        return QueueChange(0, kind, name, canonical_json({**manifest, "spec": spec}))
 
     queues, jobs, load = [], [], load_of([TraceJob()] * 2)
     for each, name in zip(load.jobs, ("a100", "h100"), strict=True):

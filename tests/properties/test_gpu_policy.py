@@ -14,7 +14,7 @@ from ganger.domain.kube.gpu_names import gpu_devices_in
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodBound, SchedulerConfigured
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.scheduling.gpu.reservation import Purpose
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.reducer import fold
@@ -86,7 +86,9 @@ class Crowded(ClusterMachine):
 
     def teardown(self):
         super().teardown()
-        self.backfilled = backfilled(CURRENT.event(each.type, each.line) for each in self.cluster.log.read())
+        self.backfilled = backfilled(
+            EVENT_READER.decode_event(each.type, each.line) for each in self.cluster.log.read()
+        )
         assert_decides_alike(StoredLog(self.cluster.log))
 
 

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.events import GroupAttempted, PodBound
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import beginning_at, carried_positions, start_of_batch
@@ -126,7 +126,7 @@ def decisions(log: EventLog, begin: int) -> list[object]:
     found: list[object] = []
     bound: list[PodBound] = []
     for stored in log.read(begin):
-        match CURRENT.event(stored.type, stored.line).payload:
+        match EVENT_READER.decode_event(stored.type, stored.line).payload:
             case GroupAttempted() as attempt:
                 counts = [(each.placed, each.scheduled, each.remaining) for each in attempt.groups]
                 found.append((attempt.at, attempt.outcome, attempt.number, counts, len(attempt.victims)))

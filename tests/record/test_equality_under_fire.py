@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import NotWatched, PodUpdated
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.engine import Store
 from ganger.store.verify import verify
 from ganger.worker.clocks import SystemClock
@@ -52,7 +52,7 @@ def test_equality_under_fire(store: Store, location: str, tmp_path: Path) -> Non
         assert recorder.stop() == 0
 
     verify(cluster.log)
-    payloads = [CURRENT.event(each.type, each.line).payload for each in cluster.log.read()]
+    payloads = [EVENT_READER.decode_event(each.type, each.line).payload for each in cluster.log.read()]
     assert _told_twice(payloads) == []
     assert {"PodPlaced", "PodDeleted", "NodeUpdated"} <= {type(each).__name__ for each in payloads}
     assert any(each.lost for each in payloads if isinstance(each, NotWatched))
@@ -135,5 +135,5 @@ def _told_twice(payloads: list[Any]) -> list[tuple[object, ...]]:
             told[name, uid] += 1
         else:
             uid = uids[f"PodAdded {payload.key}"] if isinstance(payload, PodUpdated) else ""
-            told[name, uid, canonical(payload)] += 1
+            told[name, uid, canonical_json(payload)] += 1
     return [each for each, times in told.items() if times > 1]

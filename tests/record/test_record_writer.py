@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.domain.errors import Forbidden
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, PodAdded
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing import journal
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.observer import Observation, Observer
@@ -72,7 +72,9 @@ def test_a_new_observer_after_each_observation_tells_the_same(
     pages: list[bytes] = []
     for each in _recording(path):
         memory = Journal(pages)
-        assert canonical([*Observer(memory).observe(each, NOW)]) == canonical([*steady.observe(each, NOW)])
+        assert canonical_json([*Observer(memory).observe(each, NOW)]) == canonical_json(
+            [*steady.observe(each, NOW)]
+        )
         page = memory.next_page()
         pages = [page.body] if page.complete else [*pages, page.body]
 
@@ -253,7 +255,7 @@ def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
     (first,) = log.read()
     old = first.line.replace(b'"version":4', b'"version":1').replace(b'"minorFrom":"none",', b"")
     assert b'"version":1' in old
-    observed = CURRENT.event(first.type, old).payload
+    observed = EVENT_READER.decode_event(first.type, old).payload
     assert (observed.cluster, observed.keep, observed.version.rules) == ("uid-a", "scheduling", 37)
 
 
@@ -308,7 +310,7 @@ def test_the_manifest_of_a_pod_is_followed_until_it_has_ended(
     first = listed_pod("a/p", {"nodeName": "n"}) | {"status": {"phase": before}}
     second = listed_pod("a/p", {"nodeName": "n"}, labels={"new": "label"}) | {"status": {"phase": after}}
     assert list(observer.observe(seen(first), NOW))
-    assert (b'"new":"label"' in canonical([*observer.observe(seen(second), NOW)])) == is_told
+    assert (b'"new":"label"' in canonical_json([*observer.observe(seen(second), NOW)])) == is_told
     assert list(observer.observe(seen(second, "DELETED"), NOW))
 
 

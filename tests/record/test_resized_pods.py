@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.kept.kept_objects import whole
 from ganger.record.writer import Keep, RecordWriter
@@ -31,7 +31,7 @@ def _resized(where: str, desired: int, allocated: int, actual: int, reason: str 
         status = {f"{where}Statuses": [{"name": "c", **status}]}
     manifest["spec"] |= spec
     manifest["status"] = status | {"conditions": [{"type": "PodResizePending", "reason": reason}]}
-    found = pod_in(b'{"type":"MODIFIED","object":%b}\n' % canonical(manifest))
+    found = pod_in(b'{"type":"MODIFIED","object":%b}\n' % canonical_json(manifest))
     assert found is not None
     return found[1]
 

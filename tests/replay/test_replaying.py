@@ -12,10 +12,10 @@ from ganger.cli.text.replay import result_lines
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import Envelope, canonical, decode_line, encode_line
+from ganger.domain.log.envelope import Envelope, canonical_json, decode_line, encode_line
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.domain.log.scheduler_version import RULES, SCHEDULER
-from ganger.domain.log.upcasters import draft
+from ganger.domain.log.upcasters import draft_event
 from ganger.domain.scheduling.commit_check import still_holds
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
@@ -124,7 +124,7 @@ def tampered(book: MemoryCluster, kind: str, edit: Edit, *, number: int = 0) -> 
     read = decode_line(lines[position - 1])
     payload = msgspec.json.decode(read.payload)
     edit(payload)
-    lines[position - 1] = rewritten(read, payload=msgspec.Raw(canonical(payload)))
+    lines[position - 1] = rewritten(read, payload=msgspec.Raw(canonical_json(payload)))
     return Lines(lines), position
 
 
@@ -241,7 +241,7 @@ def test_an_attempt_at_what_was_not_due_is_found() -> None:
         at=START, entity="Pod/default/a", number=2, outcome="scheduled", scheduler=SCHEDULER, snapshot=4
     )
     lines = lines_of(book)
-    lines.append(encode_line(draft(again, actor="test"), position=5, batch=5, at=START))
+    lines.append(encode_line(draft_event(again, actor="test"), position=5, batch=5, at=START))
     found = replay(Lines(lines)).divergence
     assert found is not None
     assert (found.position, found.decided) == (5, None)

@@ -16,8 +16,8 @@ from hypothesis import strategies as st
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical, decode_line
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.envelope import canonical_json, decode_line
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.history.lookup.jobs import all_jobs
 from ganger.report.rows import capacity_periods
@@ -43,11 +43,11 @@ READ = {"Job": "Job.batch", "CronJob": "CronJob.batch", "Deployment": "Deploymen
 @cache
 def day():
     lines = zstandard.decompress((DAY / "reclaim.events.zst").read_bytes()).splitlines()
-    return [CURRENT.event(decode_line(line).kind, line) for line in lines]
+    return [EVENT_READER.decode_event(decode_line(line).kind, line) for line in lines]
 
 
 def events_of(cluster):
-    return [CURRENT.event(each.type, each.line) for each in cluster.log.read()]
+    return [EVENT_READER.decode_event(each.type, each.line) for each in cluster.log.read()]
 
 
 def followed(events, cuts=()):
@@ -99,7 +99,7 @@ def watched(*changes):
         key, uid, body = (
             f"team/{manifest['metadata']['name']}",
             manifest["metadata"]["uid"],
-            canonical(manifest),
+            canonical_json(manifest),
         )
         if kind := READ.get(manifest["kind"]):
             seen = ev.ObjectObserved(key=key, kind=kind, uid=uid, object=msgspec.Raw(body))

@@ -15,7 +15,7 @@ from ganger.cli.observing import open_observed
 from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.history.timeline import DAY, timeline
 from ganger.replay.exporting.retention import prune
 from ganger.report import projection
@@ -41,7 +41,10 @@ def batches(tmp_path_factory):
     path.write_bytes(lzma.decompress((TESTS / "releases/4db36eea/gpu-schedule.db.xz").read_bytes()))
     with closing(open_store(str(path), create=False, read_only=True)) as store:
         by_time = groupby(events_of(EventLog(store, "default")), key=lambda event: event.at)
-        return [EventBatch(drafts=[draft(e.payload, actor="a") for e in same], at=at) for at, same in by_time]
+        return [
+            EventBatch(drafts=[draft_event(e.payload, actor="a") for e in same], at=at)
+            for at, same in by_time
+        ]
 
 
 @pytest.fixture(autouse=True)
@@ -50,7 +53,7 @@ def many_checkpoints(monkeypatch):
 
 
 def events_of(log):
-    return (CURRENT.event(each.type, each.line) for each in log.read())
+    return (EVENT_READER.decode_event(each.type, each.line) for each in log.read())
 
 
 def opened(log, now=0):
@@ -229,7 +232,7 @@ def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
 @pytest.mark.parametrize(("early_us", "notes"), [(200, 0), (SECOND, 1)])
 def test_a_gap_that_begins_where_the_report_ends_is_no_news(sqlite_store, batches, early_us, notes):
     end = batches[-1].at + 5 * SECOND
-    stopped = draft(NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a")
+    stopped = draft_event(NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a")
     log = filled(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
     found = projection_of(opened(log, now=end + 99 * SECOND), batches[-1].at)
     assert (found.end, len(found.notes)) == (end, notes)
@@ -251,6 +254,8 @@ def test_a_saved_cluster_begins_with_its_oldest_job():
 
 @pytest.mark.parametrize(("silent_us", "lasts_us"), [(DAY, DAY), (DAY + 1, 0)])
 def test_a_simulation_that_is_over_ends_with_its_last_event(sqlite_store, silent_us, lasts_us):
-    log = filled(sqlite_store, [EventBatch(drafts=[draft(SchedulerConfigured(), actor="a")], at=SECOND)])
+    log = filled(
+        sqlite_store, [EventBatch(drafts=[draft_event(SchedulerConfigured(), actor="a")], at=SECOND)]
+    )
     last = log.head().at
     assert projection_of(opened(log, now=last + silent_us)).end == last + lasts_us

@@ -11,7 +11,7 @@ import yaml
 
 from ganger.domain.kube import kinds
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observer import Observation
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
@@ -79,7 +79,10 @@ class Bench:
         self.events, self.sent, self.loses = [], [], lambda _: False
         self.restart()
         self.commit(
-            [*self.state.observed.handed_to(("ganger",)), ev.KindListed(kind=CLAIM.name, namespace="")]
+            [
+                *self.state.observed.scheduler_change_events(("ganger",)),
+                ev.KindListed(kind=CLAIM.name, namespace=""),
+            ]
         )
         real.post("/api/v1/namespaces", {"metadata": {"name": self.name}})
         self.create(node(self.name, gpu=1))
@@ -273,7 +276,7 @@ def test_devices_get_their_config_once_and_the_log_does_not(bench):
         {**opaque("secret-of-alternative"), "source": "FromClaim", "requests": ["r1/a1"]},
     ]
     assert bench.has_no_choice()
-    assert b"secret-of" not in b"".join(canonical(each.payload) for each in bench.events)
+    assert b"secret-of" not in b"".join(canonical_json(each.payload) for each in bench.events)
 
 
 @pytest.mark.parametrize("is_written", [True, False], ids=["written", "never written"])
@@ -336,6 +339,6 @@ def test_a_log_that_is_only_recorded_again_keeps_no_choice(bench):
     bench.gpu()
     bench.gang(WITH_GPU)
     bench.decide()
-    bench.commit(bench.state.observed.handed_to(()))
+    bench.commit(bench.state.observed.scheduler_change_events(()))
     assert bench.has_no_choice()
     assert bench.state.devices.claims[f"{bench.name}/gpu"].allocation is None

@@ -159,16 +159,16 @@ def test_a_takeover_counts_the_gpus_that_running_pods_request_and_claim():
     of_gpus = resource("DeviceClass", "gpu")
     of_gpus["metadata"]["uid"] = "class"
     world.see(of_gpus, three, claiming, pod("requests", on="n"))
-    world.add(*world.state.observed.handed_to(("ganger",)))
+    world.add(*world.state.observed.scheduler_change_events(("ganger",)))
     assert world.state.gpu.in_use == copy_state(world.state).gpu.in_use == {"default": 5}
 
 
 def test_the_queue_follows_a_takeover_and_its_end():
     world = Scheduled(schedules=())
     world.see(pod("ours"), pod("theirs", scheduler="default-scheduler"))
-    world.add(*world.state.observed.handed_to(("ganger",)))
+    world.add(*world.state.observed.scheduler_change_events(("ganger",)))
     assert world.run() == ["ours"]
-    world.add(*world.state.observed.handed_to(()))
+    world.add(*world.state.observed.scheduler_change_events(()))
     assert sorted(world.state.queue.entities) == ["Pod/default/ours", "Pod/default/theirs"]
     assert (world.pod("ours").node, world.state.assumed) == (None, {})
 
@@ -382,7 +382,7 @@ def test_attempts_of_another_writer_are_in_the_first_metrics_after_them(sqlite_s
 def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
     world = Scheduled(gpus=2, schedules=())
     world.see(*gang("g", 2), member("odd-0", "two"), pod("theirs", scheduler="secret"))
-    world.add(*world.state.observed.handed_to(("secret-name", "ganger")))
+    world.add(*world.state.observed.scheduler_change_events(("secret-name", "ganger")))
     world.refuse(*world.run())
     world.see(pod("late", scheduler="secret-name"))
     assert world.run() == ["late"]

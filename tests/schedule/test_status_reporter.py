@@ -89,7 +89,7 @@ class _World:
     def __init__(self, store):
         self.server, self.cluster = _Server(), Cluster.open(store, "prod", clock=VirtualClock(NOW))
         self.writer = RecordWriter(self.cluster, "uid-a")
-        self.commit(self.cluster.state.observed.handed_to(("ganger",)))
+        self.commit(self.cluster.state.observed.scheduler_change_events(("ganger",)))
         self.figures, self.asked, self.events = SchedulerFigures(self.cluster, leads=lambda: True), [], []
         self.now = self.cluster.clock.now()
         self.cluster.listen(lambda _, events: self.events.extend(events))

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import GENESIS, chain
+from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.append import EventBatch
 from ganger.store.chain import StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
@@ -39,8 +39,8 @@ def test_the_chain_starts_from_zero_bytes_and_runs_through_batches(log: EventLog
     log.append([draft()], at=1)
     log.append([draft()], at=1)
     one, two = log.read()
-    assert one.hash == chain(GENESIS, one.line)
-    assert two.hash == chain(one.hash, two.line)
+    assert one.hash == chained_hash(GENESIS, one.line)
+    assert two.hash == chained_hash(one.hash, two.line)
 
 
 def test_streams_of_one_store_know_nothing_of_each_other(log: EventLog, new_log: NewLog) -> None:

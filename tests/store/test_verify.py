@@ -11,7 +11,7 @@ from sqlalchemy import Connection, delete, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.hash_chain import chain
+from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.log import EventLog
 from ganger.store.tables import events, objects, streams, subjects
 from ganger.store.verify import verify
@@ -66,7 +66,7 @@ def rechain(position: int, /, **changes: Any) -> Tamper:
             line = row.line
             if row.position == position:
                 line = msgspec.json.encode(msgspec.structs.replace(decode_line(line), **changes))
-            previous = chain(previous, line)
+            previous = chained_hash(previous, line)
             set_event(row.position, line=line, hash=previous)(connection, stream_id)
         set_head(hash=previous)(connection, stream_id)
 

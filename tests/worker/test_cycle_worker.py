@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import Lane
@@ -76,7 +76,7 @@ class SearchContext:
     def attempts(self) -> list[ev.GroupAttempted]:
         found = []
         for stored in self.cluster.log.of_type("GroupAttempted"):
-            payload = CURRENT.event(stored.type, stored.line).payload
+            payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(payload, ev.GroupAttempted)
             found.append(payload)
         return found
@@ -86,7 +86,7 @@ class SearchContext:
 
     def assert_sound(self) -> None:
         """The log folds to the State, and its chain holds."""
-        events = [CURRENT.event(each.type, each.line) for each in self.cluster.log.read()]
+        events = [EVENT_READER.decode_event(each.type, each.line) for each in self.cluster.log.read()]
         assert encode_state(fold(State(), events)) == encode_state(self.state)
         verify(self.cluster.log)
 

@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event, GroupAttempted
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
@@ -89,7 +89,7 @@ class SearchContext(Asking):
 
     def assert_sound(self) -> None:
         """The log folds to the State, its chain holds, and every decision comes out again."""
-        events = [CURRENT.event(each.type, each.line) for each in self.cluster.log.read()]
+        events = [EVENT_READER.decode_event(each.type, each.line) for each in self.cluster.log.read()]
         assert encode_state(fold(State(), events)) == encode_state(self.cluster.state)
         verify(self.cluster.log)
         assert replay(StoredLog(self.cluster.log)).same

@@ -30,7 +30,7 @@ def configuration_of(config: SchedulerConfigured) -> Manifest:
         "percentageOfNodesToScore": 100,
         "podInitialBackoffSeconds": _seconds(config.initial_backoff_us),
         "podMaxBackoffSeconds": _seconds(config.max_backoff_us),
-        "profiles": [_profile(name, config.profile(name)) for name in config.scheduler_names],
+        "profiles": [_profile(name, config.profile_of(name)) for name in config.scheduler_names],
         "ganger": {**written_policy(config.gpu), "retry": config.retry, "siblings": config.siblings},
     }
 

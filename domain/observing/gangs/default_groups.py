@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from ganger.domain.kube.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_in
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.gangs.gang_members import maker_of
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, KeptPodStatus
@@ -168,4 +168,4 @@ class WorkloadGroups:
         uid = group["metadata"]["uid"] = f"{workload['metadata']['uid']}.{name}"
         if gang.created is not None:
             group["metadata"]["creationTimestamp"] = gang.created
-        return GroupChange(key, uid, msgspec.Raw(canonical(group)))
+        return GroupChange(key, uid, msgspec.Raw(canonical_json(group)))

@@ -11,7 +11,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.observing.gangs.gang_members import (
     GangMember,
     GangMembers,
@@ -183,7 +183,7 @@ class GangTerms:
         if not required_by(pod) and not any(self._owners.required_by(owner_uid_of(pod))):
             return None
         owner = owner_among(pod.metadata.owner_references) or f"Pod/{pod.metadata.name}"
-        return as_name(owner.replace("/", "-").lower())
+        return sanitize_name(owner.replace("/", "-").lower())
 
     def applied_to(
         self,

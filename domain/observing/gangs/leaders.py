@@ -10,7 +10,7 @@ import msgspec
 
 from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.errors import GangerError
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observed_pods import EncodedPod
 from ganger.domain.workloads.foreign.leaderworkerset import LeaderWorkerSet
 from ganger.domain.workloads.jobs.reader import JobFacts
@@ -70,4 +70,4 @@ def _as_created(template: KeptPodSpec) -> str:
     """With requests where it has only limits. Raises what reading such a Pod from the log would raise."""
     pod = KeptPod(metadata=KeptMetadata(name="worker", namespace="any"), spec=template)
     manifest: dict[str, Any] = msgspec.json.decode(EncodedPod(pod).checked_manifest())
-    return canonical(with_defaults(manifest["spec"], (), None)).decode()
+    return canonical_json(with_defaults(manifest["spec"], (), None)).decode()

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.foreign.registry import ADAPTERS
 from ganger.domain.workloads.kept.kept_objects import KeptPod
@@ -37,7 +37,7 @@ def namings_of(pod: KeptPod) -> tuple[Naming, ...]:
     by_name, by_owner = [], []
     for adapter in ADAPTERS:
         if name := adapter.gang_of(pod):
-            by_name.append(Naming(adapter.system, f"{pod.metadata.namespace}/{as_name(name)}"))
+            by_name.append(Naming(adapter.system, f"{pod.metadata.namespace}/{sanitize_name(name)}"))
         if owners := adapter.owners_of(pod):
             by_owner += [Naming(adapter.system, uid, owner=True) for uid in owners]
     return (*by_name, *by_owner)

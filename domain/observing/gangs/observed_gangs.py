@@ -17,12 +17,12 @@ from ganger.domain.kube.kinds import (
     WORKLOAD,
     Kind,
 )
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
     Payload,
     PodUpdated,
 )
-from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.observing.gangs.default_groups import (
     DefaultGroups,
     GroupChange,
@@ -213,7 +213,7 @@ class ObservedGangs:
         own = pod.metadata
         metadata = KeptMetadata(
             creation_timestamp=own.creation_timestamp,
-            name=as_name(name),
+            name=sanitize_name(name),
             namespace=own.namespace,
             uid=own.uid,
         )
@@ -326,7 +326,7 @@ class ObservedGangs:
             manifest = msgspec.json.decode(body)
             spec = self._terms.applied_to(key, manifest.get("spec", {}))
             if spec != manifest.get("spec", {}):
-                logged = msgspec.Raw(canonical({**manifest, "spec": spec}))
+                logged = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
         yield from self._objects.record(POD_GROUP, key, uid, logged)
         self._own_groups[key] = bytes(body)
 
@@ -338,7 +338,7 @@ class ObservedGangs:
         before = self._gangs.get((system, metadata.key))
         for made in groups_of(system, metadata, gang, lambda name: f"{metadata.namespace}/{name}", None):
             if before is None or made not in before.groups:  # first, so that a bad gang changes nothing
-                self._objects.check(made.kind, made.key, msgspec.Raw(canonical(made.manifest)))
+                self._objects.check(made.kind, made.key, msgspec.Raw(canonical_json(made.manifest)))
         namespace, members = metadata.namespace, self._members
         names = [f"{namespace}/{each.name}" for each in gang.subgroups]
         members.add_gang(system, metadata.key, gang.owners, metadata.creation_timestamp)
@@ -380,7 +380,7 @@ class ObservedGangs:
             if spec is None:
                 yield from self._objects.forget(group.kind, group.key)
                 return
-            body = msgspec.Raw(canonical({**manifest, "spec": spec}))
+            body = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
             yield from self._objects.record(group.kind, group.key, manifest["metadata"]["uid"], body)
 
     def drop_gang(self, system: str, name: str) -> Iterator[Payload]:

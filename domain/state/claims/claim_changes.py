@@ -18,7 +18,7 @@ from ganger.domain.kube.kinds import (
     RESOURCE_CLAIM,
 )
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.objects import StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import SELECTED_NODE, with_claim_ref, with_selected_node
@@ -108,7 +108,7 @@ def keep_choice(kind: str, kept: StoredObject, chosen: bytes) -> None:
         decode = msgspec.json.decode
         merged = _MERGES[kind](decode(before), decode(chosen), decode(seen))
         if merged is not None:
-            kept.body, kept.observed = canonical(merged), seen
+            kept.body, kept.observed = canonical_json(merged), seen
 
 
 def _claim_ref(_: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:

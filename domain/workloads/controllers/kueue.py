@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
@@ -176,7 +176,7 @@ def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) 
         priority = priorities[named]
     alike: dict[bytes, list[Mapping[str, Any]]] = {}
     for pod in pods:
-        alike.setdefault(canonical(pod["spec"]), []).append(pod)
+        alike.setdefault(canonical_json(pod["spec"]), []).append(pod)
     sets = [
         {
             "name": f"role-{index}" if index else "main",

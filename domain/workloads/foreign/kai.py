@@ -6,7 +6,7 @@ from typing import Any
 import msgspec
 
 from ganger.domain.gpus.fractions import FRACTION, MEMORY
-from ganger.domain.log.unchecked_names import as_name
+from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.state.objects import Rack
 from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, SubGroup
 from ganger.domain.workloads.kept.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
@@ -105,7 +105,7 @@ class Kai(Adapter):
 
 def _name(group: str, subgroup: str) -> str:
     """The name of a subgroup among all groups of its namespace."""
-    return as_name(f"{group}.{subgroup}")
+    return sanitize_name(f"{group}.{subgroup}")
 
 
 def _subgroup(group: str, spec: _KaiSubGroup) -> SubGroup:

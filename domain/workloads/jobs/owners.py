@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.job_indexes import JOB_UID
-from ganger.domain.log.unchecked_names import as_name, as_owner_kind
+from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.workloads.jobs.registry import READERS
 
 TEMPLATE_HASH: Final = "pod-template-hash"
@@ -76,7 +76,7 @@ class Maker(NamedTuple):
         if owner.kind == "ReplicaSet" and TEMPLATE_HASH in labels:
             return Owner("Deployment.apps", owner.name.removesuffix(f"-{labels[TEMPLATE_HASH]}"))
         kind, label = _LABELLED_ABOVE.get(owner.kind, ("", ""))
-        return Owner(kind, as_name(labels[label])) if label in labels else None
+        return Owner(kind, sanitize_name(labels[label])) if label in labels else None
 
     def names(self, word: str) -> Iterator[str]:
         """The names of the jobs of one kind that may have made the object. `word` is from `kind_word`."""
@@ -103,8 +103,13 @@ class Maker(NamedTuple):
 
 
 def _owner(reference: Mapping[str, Any]) -> Owner:
-    kind, group = as_owner_kind(reference["kind"]), (reference.get("apiVersion") or "").rpartition("/")[0]
-    return Owner(f"{kind}.{group}" if group else kind, as_name(reference["name"]), reference.get("uid") or "")
+    kind, group = (
+        sanitize_owner_kind(reference["kind"]),
+        (reference.get("apiVersion") or "").rpartition("/")[0],
+    )
+    return Owner(
+        f"{kind}.{group}" if group else kind, sanitize_name(reference["name"]), reference.get("uid") or ""
+    )
 
 
 def named_above(owner: Owner) -> Iterator[Owner]:

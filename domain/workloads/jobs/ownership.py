@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import Added, Payload, PodAdded
-from ganger.domain.log.unchecked_names import as_name, as_owner_kind
+from ganger.domain.log.unchecked_names import sanitize_name, sanitize_owner_kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -199,7 +199,7 @@ class _Namespaces:
         read_kinds = {POD.name, *(kind.partition(".")[0] for kind in state.read_objects)}
         for found in list(state.read_objects.get(KUBE_EVENT.name, {}).values()):
             if _NOT_CREATED in found.body and (about := found.manifest["about"])["kind"] not in read_kinds:
-                owner = Owner(as_owner_kind(about["kind"]), as_name(about["name"]), about["uid"])
+                owner = Owner(sanitize_owner_kind(about["kind"]), sanitize_name(about["name"]), about["uid"])
                 self.refused[found.key.partition("/")[0]].append(owner)
 
 

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.wanted_pods import ANY_LABEL, SUMMARY
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
@@ -31,7 +31,7 @@ def read_job(reader: JobReader, kept: bytes) -> ReadJob:
     manifest, facts = msgspec.json.decode(kept), None
     with suppress(ValueError):  # the log has an invalid job too, and `why` names the field
         facts = reader.facts(manifest)
-    return ReadJob(reader, manifest, facts, canonical(with_summary(reader, manifest, facts)))
+    return ReadJob(reader, manifest, facts, canonical_json(with_summary(reader, manifest, facts)))
 
 
 def with_summary(reader: JobReader, manifest: Mapping[str, Any], facts: JobFacts | None) -> dict[str, Any]:

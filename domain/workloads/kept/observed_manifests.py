@@ -17,7 +17,7 @@ from ganger.domain.kube.kinds import (
     VOLUME_KINDS,
     Kind,
 )
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import (
     SYSTEM,
     read_budget,
@@ -84,18 +84,20 @@ def manifest_of(kind: Kind, metadata: KeptMetadata, body: dict[str, Any]) -> msg
     own = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": msgspec.to_builtins(metadata)}
     if kind in CLAIM_KINDS:
         upgrade_to_v1(kind, body)
-        return msgspec.Raw(canonical(kept_fields(kind, body) | own))
+        return msgspec.Raw(canonical_json(kept_fields(kind, body) | own))
     kept = {field: body[field] for field in WHOLE_FIELDS if field in body} | own
     if kind in GROUP_KINDS and (claims := kept.pop("status", {}).get("resourceClaimStatuses")):
         kept["status"] = {"resourceClaimStatuses": claims}
-    return msgspec.Raw(canonical(kept))
+    return msgspec.Raw(canonical_json(kept))
 
 
 def converted(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.Raw:
     """The manifest `body` of an object that was observed in the API `version`, as the log keeps it."""
     version = version.rpartition("/")[2]
     return (
-        msgspec.Raw(canonical(as_current(kind, version, whole(body)))) if version in kind.converted else body
+        msgspec.Raw(canonical_json(as_current(kind, version, whole(body))))
+        if version in kind.converted
+        else body
     )
 
 
@@ -124,7 +126,7 @@ def as_written(source: Source) -> dict[str, Any]:
 def with_all(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
     """The manifest `body` with all that was `written`."""
     kept = whole(body)
-    return msgspec.Raw(canonical(kept | written | {"metadata": kept["metadata"] | written["metadata"]}))
+    return msgspec.Raw(canonical_json(kept | written | {"metadata": kept["metadata"] | written["metadata"]}))
 
 
 def check_name(name: str) -> str:

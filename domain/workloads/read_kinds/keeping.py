@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.read_objects import MOST_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.domain.workloads.kept.declaration import ADMISSION_GATES, Fields, ReadKind, Value
@@ -98,7 +98,7 @@ def as_json(source: Source) -> bytes | msgspec.Raw:
 
 def bounded(manifest: object) -> bytes:
     """`manifest` as the log has it. Raises ValueError if it is too large."""
-    body = canonical(manifest)
+    body = canonical_json(manifest)
     if len(body) > MOST_BYTES:
         raise ValueError(f"Too long: the fields that ganger reads must have at most {MOST_BYTES >> 10} KiB")
     return body
@@ -146,7 +146,7 @@ def _picked_field(declared: ReadKind, name: str, text: bytes, left_out: str) -> 
         value = declared.narrow_status(value)
     kept = declared.kept[name if name in declared.kept else "*"]
     kept = _without(kept, left_out) if left_out else kept
-    return None if value is None else msgspec.Raw(canonical(only(value, kept, declared.annotations)))
+    return None if value is None else msgspec.Raw(canonical_json(only(value, kept, declared.annotations)))
 
 
 def _without(kept: Fields | Value, field: str) -> Fields | Value:

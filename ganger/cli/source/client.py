@@ -25,7 +25,7 @@ from ganger.domain.kube.locations import shown
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.history.history import Entry, entries
 from ganger.history.timeline import Timeline
 from ganger.report.totals import Report
@@ -273,7 +273,7 @@ class Client:
 
     def _event_at(self, position: int) -> Event:
         stored = _stored(self.read(f"{_OWN}/log/{position}", _Item))
-        return CURRENT.event(stored.type, stored.line)
+        return EVENT_READER.decode_event(stored.type, stored.line)
 
     def take_warnings(self) -> Sequence[str]:
         """The warnings since the last call."""

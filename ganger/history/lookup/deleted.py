@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ObjectGone, ObjectObserved, PodAdded, PodBound, PodPlaced, PodUpdated
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
 from ganger.history.history import ends_pod
@@ -66,7 +66,7 @@ def _deleted(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObjec
         if stored.type != f"{kind.name}Added":
             continue
         metadata = cluster.manifests_at({stored.position})[stored.position]["metadata"]
-        added = CURRENT.event(stored.type, stored.line).payload
+        added = EVENT_READER.decode_event(stored.type, stored.line).payload
         if not isinstance(added, PodAdded):
             return DeletedObject(kind, key, metadata, None, started)
         known = added.group and _was_created(cluster.log, added.group, until)
@@ -100,7 +100,7 @@ def deletion_of_job(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
     """The event with which the deletion of `job` began; None if the log has no earlier state of it."""
     began = None
     for stored in log.history(job.subject, until=until, newest_first=True):
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if not isinstance(payload, ObjectObserved | ObjectGone):
             continue
         if (payload.kind.partition(".")[0], payload.key) != (job.kind, job.key):
@@ -115,7 +115,7 @@ def deletion_of_job(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
 
 
 def _ends_or_marks_pod(stored: StoredEvent) -> bool:
-    payload = CURRENT.event(stored.type, stored.line).payload
+    payload = EVENT_READER.decode_event(stored.type, stored.line).payload
     return ends_pod(payload) or (isinstance(payload, PodUpdated) and has_deletion_timestamp(payload))
 
 

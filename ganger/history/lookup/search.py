@@ -8,7 +8,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, NODE, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.log.events import PodAdded
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import kind_word
@@ -120,7 +120,7 @@ def _groups_of(cluster: Cluster, state: State, found: FoundObject) -> set[str]:
     if found.kind is not POD or found.key in state.pods:
         return groups_above(state, found)
     first = next(cluster.log.history(found.subject, limit=1))
-    added = CURRENT.event(first.type, first.line).payload
+    added = EVENT_READER.decode_event(first.type, first.line).payload
     return {f"{POD_GROUP.name}/{added.group}"} if isinstance(added, PodAdded) and added.group else set()
 
 

@@ -17,7 +17,7 @@ from ganger.domain.admission.api_types.go_types import as_plain
 from ganger.domain.admission.documents import Document, read_documents
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.wording import named, so_many
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import QuotaObjects
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.workloads.jobs.manifests import Section
@@ -63,7 +63,9 @@ def with_queues(load: Load, path: Path) -> tuple[Load, list[str]]:
     if all(job.workload is None for job in load.jobs):
         raise CannotPlan(f"--queues {path} would change nothing: no job is in a queue of Kueue")
     file = _QueueFile(path)
-    given = [QueueChange(load.begin_us, *key, canonical(each.value)) for key, each in file.objects.items()]
+    given = [
+        QueueChange(load.begin_us, *key, canonical_json(each.value)) for key, each in file.objects.items()
+    ]
     kept = (each for each in load.queues if (each.kind, each.key) not in file.objects)
     changes = sorted((*kept, *given), key=lambda each: each.at_us)
     file.check_flavors({each.key for each in changes if each.kind == "ResourceFlavor" and each.manifest})
@@ -340,7 +342,7 @@ def on_made_nodes(load: Load) -> Load:
             return change
         manifest = msgspec.json.decode(change.manifest)
         (manifest.get("spec") or {}).pop("nodeLabels", None)
-        return replace(change, manifest=canonical(manifest))
+        return replace(change, manifest=canonical_json(manifest))
 
     return replace(load, queues=tuple(map(unlabelled, load.queues))) if load.has_made_nodes else load
 

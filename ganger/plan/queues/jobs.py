@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from ganger.domain.kube.taints import number_in
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.stored_manifests import SYSTEM
 from ganger.domain.workloads.jobs.manifests import Section
@@ -87,7 +87,7 @@ class QueuedJobs:
                 self._patched[key] = len(self.templates)
                 template = self.templates[pods.template]
                 spec = self._with_flavors(msgspec.json.decode(template.spec), own, flavors[own.name])
-                self.templates.append(replace(template, spec=canonical(spec)))
+                self.templates.append(replace(template, spec=canonical_json(spec)))
             return replace(pods, template=self._patched[key], node=None, started_us=None)
 
         return replace(job, pods=tuple(map(patched, job.pods)), later=tuple(map(patched, job.later)))

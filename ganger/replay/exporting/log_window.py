@@ -13,7 +13,7 @@ from ganger.advising.scheduler_verdicts import names_no_cause
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import CLUSTER, NotWatched, VerdictObserved
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
@@ -116,7 +116,7 @@ def _lasting_gaps(log: EventLog, position: int) -> Iterator[int]:
     """The events about gaps that have not ended for all their kinds at `position`."""
     lasting = {gap.since for _, gap in gaps_by_kind(log, position) if gap.until is None}
     for stored in log.history(CLUSTER, until=position):
-        fact = CURRENT.event(stored.type, stored.line).payload
+        fact = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(fact, NotWatched) and fact.since in lasting:
             yield stored.position
 
@@ -132,7 +132,7 @@ def _observations(log: EventLog, state: State) -> Iterable[int]:
     for subject, stored in log.histories(list(records), until=state.position):
         record = records[subject]
         if stored.type == VerdictObserved.__name__:
-            said = CURRENT.event(stored.type, stored.line).payload
+            said = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(said, VerdictObserved)
             if said.subject == subject:
                 newest[subject, said.condition, said.status, names_no_cause(said)] = stored.position

@@ -17,9 +17,9 @@ from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import IMPORT, USER, Envelope, decode_line, encode_line
 from ganger.domain.log.envelope import SCHEDULER as SCHEDULER_ACTOR
 from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted, Payload, SchedulerConfigured
-from ganger.domain.log.hash_chain import chain
-from ganger.domain.log.scheduler_version import has_earlier_rules, is_decided_again
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.hash_chain import chained_hash
+from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.observing.redacting import ReadRedactor
 from ganger.domain.redaction.claims import derived_names, gpu_classes, selector_words
 from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
@@ -84,7 +84,7 @@ def redact_log(
     for payload in not_carried(saved):
         collecting.payload(payload)
     for stored in itertools.chain(log.carried(), log.read(saved.position, last)):
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
             raise _has_plugins(payload, stored.position)
         collecting.payload(payload)
@@ -126,7 +126,7 @@ def _saved_state(log: EventLog) -> State:
 
 
 def _carried_events(log: EventLog) -> Iterator[Event]:
-    return (CURRENT.event(stored.type, stored.line) for stored in log.carried())
+    return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.carried())
 
 
 def _begins_late(log: EventLog) -> CannotRedact:
@@ -175,7 +175,7 @@ class _RedactedLog:
         """The lines of the file for the events after the beginning. The beginning is known after they were
         read."""
         for stored in self._log.carried():
-            payload = CURRENT.event(stored.type, stored.line).payload
+            payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             self._chained(stored, decode_line(stored.line), self._redactor.payload(payload))
         self.head = Head(self._begins, self.head.hash, self._state.at)
         if 0 < self._begins == self._after:
@@ -186,7 +186,7 @@ class _RedactedLog:
             self._advice.look()
             envelope = checker.check(stored)
             line = self._chained(stored, envelope, self._rewritten(stored, envelope.batch))
-            fold(self._state, (CURRENT.event(stored.type, line),))
+            fold(self._state, (EVENT_READER.decode_event(stored.type, line),))
             if stored.position == self._after:
                 self.beginning = self._begin()
             if stored.position > self._after:
@@ -197,21 +197,21 @@ class _RedactedLog:
 
     def _chained(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
         """The line of `stored` with another `payload`. It becomes the head."""
-        made = draft(payload, actor=self._actor(envelope.actor), cause=envelope.cause)
+        made = draft_event(payload, actor=self._actor(envelope.actor), cause=envelope.cause)
         line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
-        self.head = Head(stored.position, chain(self.head.hash, line), stored.at)
+        self.head = Head(stored.position, chained_hash(self.head.hash, line), stored.at)
         if stored.position in self._carried_at:
             self._carried.append(line)
         return line
 
     def _rewritten(self, stored: StoredEvent, batch: int) -> Payload:
-        payload = CURRENT.event(stored.type, stored.line).payload
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         redacted = self._redactor.payload(payload)
         if isinstance(redacted, Advised):
             return self._advised_again(stored.position, redacted)
         if isinstance(payload, GroupAttempted):
             self._end_batch(stored.position)
-            if not is_decided_again(payload.scheduler):
+            if not is_replayed_by_default(payload.scheduler):
                 return redacted
             self._batch, self._may_differ = batch, has_earlier_rules(payload.scheduler)
             self._expected = deque(self._again.decisions(read_attempt(stored)))
@@ -238,7 +238,7 @@ class _RedactedLog:
 
     def _advised_again(self, position: int, redacted: Advised) -> Advised:
         again = self._advice.take(position)
-        if not is_decided_again(redacted.scheduler) or redacted.snapshot < self._begins:
+        if not is_replayed_by_default(redacted.scheduler) or redacted.snapshot < self._begins:
             return redacted
         if again is not None and without_texts(again) == redacted:
             return again

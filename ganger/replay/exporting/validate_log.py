@@ -38,9 +38,9 @@ from ganger.domain.log.events import (
     Setback,
     Updated,
     kind_of,
-    subjects,
+    subjects_of_event,
 )
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing.checking import check_read_object
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
@@ -125,7 +125,10 @@ class _Validation:
         seen: set[int] = set()
         for stored in carried:
             with _naming(stored):
-                event, envelope = CURRENT.event(stored.type, stored.line), decode_line(stored.line)
+                event, envelope = (
+                    EVENT_READER.decode_event(stored.type, stored.line),
+                    decode_line(stored.line),
+                )
                 _check_envelope(event, envelope)
                 self._check_payload(event)
                 leads_to = _attempt_before(event, envelope)
@@ -148,7 +151,7 @@ class _Validation:
         for position, entity in self._early.pop(self._state.position, ()):
             self._check_waits(entity, position)
         with _naming(stored):
-            event = CURRENT.event(stored.type, stored.line)
+            event = EVENT_READER.decode_event(stored.type, stored.line)
             _check_envelope(event, decode_line(stored.line))
             self._check_payload(event)
             if isinstance(event.payload, GroupAttempted) and event.payload.snapshot == self._state.position:
@@ -247,7 +250,7 @@ def _check_envelope(event: Event, envelope: Envelope) -> None:
         raise CorruptLog(f"at: Invalid value: {event.at}: must be a time in microseconds since 1970")
     if envelope.cause is not None and not 0 < envelope.cause < event.position:
         raise CorruptLog(f"cause: Invalid value: {envelope.cause}: must be an earlier position")
-    concerned = subjects(event.payload)
+    concerned = subjects_of_event(event.payload)
     if envelope.subjects != concerned:
         raise CorruptLog(f"subjects: expected {', '.join(concerned)}, got {', '.join(envelope.subjects)}")
 

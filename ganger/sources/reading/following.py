@@ -60,7 +60,7 @@ def follow(
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
         while part := list(islice(together, AT_A_TIME)):
-            upgrade = observed.changed_to(inference.note(moment.seen for moment in part))
+            upgrade = observed.version_change_events(inference.note(moment.seen for moment in part))
             observed = upgrade[0] if upgrade else observed
             payloads = [*upgrade, *_told(observer, part, clock.now())]
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from ganger.domain.admission.groups import PROTECTION
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import OBSERVER, canonical
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.envelope import OBSERVER, canonical_json
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import DISRUPTION_TARGET, TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
@@ -69,7 +69,7 @@ def life_of(log: EventLog, key: str, *, after: int, until: int, placed: int | No
     """The life of the first Pod `key` between two positions. `placed` is given if it had its node before."""
     life = PodLife(placed=placed)
     for stored in log.history(f"Pod/{key}", after=after, until=until):
-        match CURRENT.event(stored.type, stored.line).payload:
+        match EVENT_READER.decode_event(stored.type, stored.line).payload:
             case ev.PodPlaced() | ev.BindingCompleted():
                 life.placed = stored.at
             case ev.PodEvicted():
@@ -433,7 +433,7 @@ def _as_requested(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
         manifest.get("status", {}).pop(field, None)
     for field in () if deleted else ("deletionTimestamp", "deletionGracePeriodSeconds"):
         manifest["metadata"].pop(field, None)
-    return msgspec.Raw(canonical(manifest))
+    return msgspec.Raw(canonical_json(manifest))
 
 
 def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
@@ -455,4 +455,4 @@ def _read_again(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list
     asked = {**msgspec.json.decode(change.object), "status": {}}
     if known is not None and {**known.manifest, "status": {}} == asked:
         return []
-    return [msgspec.structs.replace(change, object=msgspec.Raw(canonical(asked)))]
+    return [msgspec.structs.replace(change, object=msgspec.Raw(canonical_json(asked)))]

@@ -13,9 +13,9 @@ from msgspec import UNSET
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM, kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import SCHEDULER, canonical, decode_line
+from ganger.domain.log.envelope import SCHEDULER, canonical_json, decode_line
 from ganger.domain.log.events import Payload
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES, Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.store.chain import StoredEvent
@@ -66,7 +66,7 @@ class RequestsAgain:
             return
         self._next = next(self._events, None)
         batch = self._fork.new_batch()
-        if self._make(batch, CURRENT.event(stored.type, stored.line)):
+        if self._make(batch, EVENT_READER.decode_event(stored.type, stored.line)):
             self.made.add(stored.position)
         if batch.payloads:
             self._fork.append(batch.payloads, actor=decode_line(stored.line).actor)
@@ -147,7 +147,7 @@ def update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> 
     manifest["spec"].pop("nodeName", None)
     if node is not None:
         manifest["spec"]["nodeName"] = node
-    changed = msgspec.structs.replace(updated, node=node, object=msgspec.Raw(canonical(manifest)))
+    changed = msgspec.structs.replace(updated, node=node, object=msgspec.Raw(canonical_json(manifest)))
     batch.payloads.append(changed)
     return True
 
@@ -164,7 +164,7 @@ def _with_own_allocation(batch: Batch, updated: _Update) -> _Update:
     if reported := (asked.get("status") or {}).get("devices"):
         status["devices"] = reported
     manifest = protected({**asked, "status": status}, DELETE_PROTECTION, needed=here)
-    return msgspec.structs.replace(updated, object=msgspec.Raw(canonical(manifest)))
+    return msgspec.structs.replace(updated, object=msgspec.Raw(canonical_json(manifest)))
 
 
 def _uid_in(manifest: msgspec.Raw | msgspec.UnsetType) -> Any:

@@ -14,7 +14,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import GroupAttempted, PodEvicted
-from ganger.domain.log.scheduler_version import RULES, rules_of
+from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_forbidden, lacks_other_namespaces, own_namespaces
@@ -49,7 +49,7 @@ def with_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
 
 def _is_same(cluster: Cluster, again: RepeatedAttempt) -> bool:
     """Whether repeating the attempt gives what the log has. Under the same rules it always does."""
-    if rules_of(again.attempt.scheduler) == RULES:
+    if parse_rules_revision(again.attempt.scheduler) == RULES:
         return True
     return again.gives([cluster.event(each).payload for each in _batch_at(cluster, again.recorded.position)])
 

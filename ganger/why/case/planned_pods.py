@@ -15,7 +15,7 @@ from ganger.advising.scheduler_verdicts import is_labelled
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
 from ganger.domain.state.gpu.minimum import leaders_are_enough
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
@@ -158,7 +158,9 @@ class _Planner:
         trial = self._trial.fork()
         if trial.state.observed is not None and trial.state.others_decide:
             trial.assume(
-                trial.state.observed.handed_to(tuple(pod.spec.scheduler for pod in self._waiting[:1]))
+                trial.state.observed.scheduler_change_events(
+                    tuple(pod.spec.scheduler for pod in self._waiting[:1])
+                )
             )
         if trial.state.policy is None:
             trial.assume([replace(trial.state.config, gpu=GpuPolicy())])
@@ -249,7 +251,7 @@ class _Planner:
     def _within(self, group: Group, label: str) -> Payload:
         manifest = self._trial.manifest_at(group.manifest)
         spec = {**manifest["spec"], "schedulingConstraints": {"topology": [{"key": label}]}}
-        return PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
+        return PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "spec": spec})))
 
     def _roles_of_gang(self) -> list[PodRole]:
         """What the only group says of its Pods, if it has none and the job does not tell them."""
@@ -323,7 +325,9 @@ class _Planner:
                 "preemptionPolicy": PREEMPT_LOWER if preempts else "Never",
             },
         }
-        self._trial.assume([PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical(manifest)))])
+        self._trial.assume(
+            [PodGroupAdded(key=f"{self._namespace}/{name}", object=Raw(canonical_json(manifest)))]
+        )
         return f"{self._namespace}/{name}"
 
     def _fitted(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
@@ -341,7 +345,7 @@ class _Planner:
                 "priority": priority,
                 "schedulingPolicy": {"gang": {"minCount": minimum}},
             }
-            yield PodGroupUpdated(key=group.key, object=Raw(canonical({**manifest, "spec": spec})))
+            yield PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "spec": spec})))
 
     def _released(self, gang: str | None) -> Iterator[Payload]:
         """The waiting Pods without the gates of queues, and in `gang`."""
@@ -356,7 +360,7 @@ class _Planner:
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
             self._release(spec, ALL_ROLES)
-            body = Raw(canonical({**manifests[pod.manifest], "spec": _in_group(spec, group)}))
+            body = Raw(canonical_json({**manifests[pod.manifest], "spec": _in_group(spec, group)}))
             if group == pod.group or self._state.observed is not None:
                 yield PodUpdated(key=pod.key, group=group, object=body)
             else:  # a simulated Pod cannot change its group

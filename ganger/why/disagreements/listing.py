@@ -15,7 +15,7 @@ from ganger.domain.describing.event_summaries import finding_in
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_list
@@ -130,7 +130,7 @@ def _advice_now(cluster: Cluster) -> Iterator[Advised]:
         yield from filter(None, map(scheduler.on_listed, scheduler.refused()))
         return
     scheduler = SecondScheduler(cluster, first_state(cluster.log))
-    events = (CURRENT.event(stored.type, stored.line) for stored in cluster.log.read())
+    events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in cluster.log.read())
     yield from filter(None, scheduler.follow(events))
 
 

@@ -203,7 +203,7 @@ def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -
     if waiting_entity(state, kind, key) is None:
         return None
     budget.spend()
-    allowed = trial.fork().assume(state.observed.handed_to(state.schedules, evicts_others=True))
+    allowed = trial.fork().assume(state.observed.scheduler_change_events(state.schedules, evicts_others=True))
     if (evicted := allowed.run(goal := goal_for(allowed.state, kind, key), budget)) is None:
         return None
     if all(state.may_evict(state.pods[pod]) for pod in evicted if pod in state.pods):
@@ -223,7 +223,7 @@ def _under_published_policy(given: Trial, goal: Entity) -> Trial:
     if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu)):
         return given.fork()
     config = replace(state.config, gpu=policy, retry="onChange")
-    trial = given.fork().assume([*state.observed.handed_to((pod.spec.scheduler,)), config])
+    trial = given.fork().assume([*state.observed.scheduler_change_events((pod.spec.scheduler,)), config])
     if (same := trial.state.queue.entities.get(goal.name)) is None or same.gate != goal.gate:
         return given.fork()  # ganger schedule groups or gates these Pods in another way
     ready = (each for each in trial.state.queue.entities.values() if each.gate is None)

@@ -13,7 +13,7 @@ import msgspec
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import Maker, kind_word, named_above
 from ganger.domain.workloads.jobs.registry import READERS
@@ -85,7 +85,7 @@ def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
     ]
     for subject, stored in log.histories(subjects, until=log.head().position):
         if stored.type in (f"{subject.partition('/')[0]}Added", ObjectObserved.__name__):
-            added = CURRENT.event(stored.type, stored.line).payload
+            added = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(added, PodAdded | Added | ObjectObserved)
             if added.key == subject.partition("/")[2]:
                 metadata = msgspec.json.decode(added.object).get("metadata", {})

@@ -15,7 +15,7 @@ from ganger.domain.kube.ages import exact_duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log import events as ev
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.quota.objects import QuotaNode
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Pod
@@ -139,13 +139,13 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
         note(key, pod, is_new=False)
     own_manifest = next(state.pending_of(state.queue.entities[first.entity])).manifest
     for stored in cluster.log.read(state.position, until[0]):
-        event = CURRENT.event(stored.type, stored.line)
+        event = EVENT_READER.decode_event(stored.type, stored.line)
         fold(state, (event,))
         if (named := pod_named_in(event.payload)) is not None:
             note(named, state.pods.get(named), is_new=True)
         elif isinstance(event.payload, ev.NodeAdded | ev.Updated):
             what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
-            changes.append(RoomChange(event.position, event.at, ev.subjects(event.payload)[0], what))
+            changes.append(RoomChange(event.position, event.at, ev.subjects_of_event(event.payload)[0], what))
     entity = state.queue.entities.get(first.entity)
     last = None if entity is None else contention_of(state, entity, also_if_untried=True)
     nodes = first.nodes | (last or first).nodes
@@ -212,7 +212,7 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     log, types = case.cluster.log, (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
     events = (each for name in types for each in log.of_type(name, after=case.state.position, until=until[0]))
     for stored in sorted(each for each in events if KUEUE_WORKLOAD.name.encode() in each.line):
-        seen = CURRENT.event(stored.type, stored.line).payload
+        seen = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(seen, ev.ObjectObserved | ev.ObjectGone) and seen.kind == KUEUE_WORKLOAD.name:
             manifest = msgspec.json.decode(seen.object) if isinstance(seen, ev.ObjectObserved) else {}
             note(seen.key, manifest, (stored.position, stored.at))

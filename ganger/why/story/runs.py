@@ -21,7 +21,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
 from ganger.history.history import attempt_in, ends_pod, phase_in
@@ -203,7 +203,7 @@ class Run:
     def text(self, subject: str, sees: Callable[[str], bool]) -> str:
         """One line for the story of `subject`. Events about an object that is not seen are only counted."""
         first = self.payloads[0]
-        about = {name for payload in self.payloads for name in ev.subjects(payload)}
+        about = {name for payload in self.payloads for name in ev.subjects_of_event(payload)}
         by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
         is_seen = all(map(sees, (about | by) - {subject}))
         if self.spared:
@@ -286,7 +286,10 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
     created = Counter[str]()
     last_batch, last_at, generations = 0, 0, Generations()
     for stored in events:
-        payload, batch = CURRENT.event(stored.type, stored.line).payload, decode_line(stored.line).batch
+        payload, batch = (
+            EVENT_READER.decode_event(stored.type, stored.line).payload,
+            decode_line(stored.line).batch,
+        )
         if batch != last_batch and not (is_observed and stored.at - last_at <= PAUSE_US):
             in_batch.clear()
             generations = Generations()
@@ -344,7 +347,7 @@ def pod_named_in(payload: ev.Payload) -> str | None:
 
 def _object_of(payload: ev.Payload) -> str:
     """Return the subject of the Pod that `payload` is about, or else its first subject."""
-    subjects = ev.subjects(payload)
+    subjects = ev.subjects_of_event(payload)
     return next((each for each in subjects if each.startswith("Pod/")), subjects[0])
 
 
@@ -390,7 +393,7 @@ def _result(
 
 def _attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -> str:
     """`attempt 1: Unschedulable: …`, and for a group why its first Pod did not fit."""
-    of = "" if subject in ev.subjects(found) or subject.startswith("Pod/") else f" of {first.entity}"
+    of = "" if subject in ev.subjects_of_event(found) or subject.startswith("Pod/") else f" of {first.entity}"
     text = f"attempt {first.number}{of}: {result_of(first, subject, found)}"
     is_refused_group = first.outcome != "scheduled" and found.groups and not subject.startswith("Pod/")
     return f"{text}; {found.shapes[0].message}" if is_refused_group and found.shapes else text
@@ -408,7 +411,7 @@ class Generations:
         """The generation of the Pod that `payload` is about, or else the newest. Needs events in order."""
         if isinstance(payload, ev.PodAdded):
             self._newest = self._of_pods[f"Pod/{payload.key}"] = self._next
-        pod = next((each for each in ev.subjects(payload) if each.startswith("Pod/")), None)
+        pod = next((each for each in ev.subjects_of_event(payload) if each.startswith("Pod/")), None)
         generation = self._newest if pod is None else self._of_pods.get(pod, 0)
         if _is_loss(payload):
             self._next = max(self._next, generation + 1)

@@ -18,7 +18,7 @@ from ganger.domain.admission.pods import pod_faults, set_defaults
 from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodGroupUpdated, PodUpdated
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
@@ -189,7 +189,7 @@ def _without_gates(manifest: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _raw(manifest: dict[str, Any]) -> msgspec.Raw:
-    return msgspec.Raw(canonical(manifest))
+    return msgspec.Raw(canonical_json(manifest))
 
 
 class QueuePlacing(NamedTuple):

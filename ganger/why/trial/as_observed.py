@@ -10,7 +10,7 @@ from msgspec import Raw, json
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -52,7 +52,7 @@ def _among_existing(state: State, payload: ev.Payload) -> ev.Payload:
         return payload
     manifest = json.decode(payload.object)
     manifest["metadata"]["uid"] = group.uid
-    fields: dict[str, Any] = {"key": payload.key, "object": Raw(canonical(manifest))}
+    fields: dict[str, Any] = {"key": payload.key, "object": Raw(canonical_json(manifest))}
     return ev.PAYLOADS[f"{kind}Updated"](**fields)
 
 
@@ -69,4 +69,4 @@ def _priorities(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload
         if group.foreign and group.priority != priority and not state.members_of(key).created:
             manifest = trial.manifest_at(group.manifest)
             body = {**manifest, "spec": {**manifest["spec"], "priority": priority}}
-            yield ev.PodGroupUpdated(key=key, object=Raw(canonical(body)))
+            yield ev.PodGroupUpdated(key=key, object=Raw(canonical_json(body)))

@@ -19,7 +19,7 @@ from ganger.domain.findings.edits import (
 )
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named, not_found
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
     CompositePodGroupDeleted,
     ObjectGone,
@@ -133,7 +133,7 @@ def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edi
     else:
         return list(deletion_of(view_of(state, manifests_at, ref)))
     facts = None if reader is None else facts_in(reader, manifest)
-    body = Raw(canonical(manifest if reader is None else with_summary(reader, manifest, facts)))
+    body = Raw(canonical_json(manifest if reader is None else with_summary(reader, manifest, facts)))
     seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
     if reader is None or facts is None or known is None:
         return [seen]

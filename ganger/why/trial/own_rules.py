@@ -9,7 +9,7 @@ from msgspec import Raw
 from ganger.domain.gpus.cards import CARD, Gpus
 from ganger.domain.gpus.fractions import GROUP_LABEL, fraction_in
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.objects import Group, Pod
@@ -66,7 +66,7 @@ def keep_in_hyper_node(trial: Trial, group: Group) -> bool:
     for name, domain in sorted(domains.items()):
         node = manifests[state.node_records[name].manifest]
         metadata = {**node["metadata"], "labels": {**node["metadata"].get("labels", {}), label: domain}}
-        payloads.append(NodeUpdated(key=name, object=Raw(canonical({**node, "metadata": metadata}))))
+        payloads.append(NodeUpdated(key=name, object=Raw(canonical_json({**node, "metadata": metadata}))))
     trial.assume([*payloads, _within(trial, root, label)])
     return True
 
@@ -124,7 +124,7 @@ def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     resources = first.get("resources", {})
     first = {**first, "resources": {**resources, "requests": {**resources.get("requests", {}), gpu: "1"}}}
     body = {**manifest, "spec": {**manifest["spec"], "containers": [first, *others]}}
-    trial.assume([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical(body)))])
+    trial.assume([PodUpdated(key=pod.key, group=pod.group, object=Raw(canonical_json(body)))])
     share = f"{annotation}: {manifest['metadata']['annotations'][annotation]}"
     return f"{pod.name} asks for a part of a GPU ({share}). {NO_SHARED_GPU}"
 
@@ -158,6 +158,6 @@ def _within(trial: Trial, group: Group, label: str) -> Payload:
 
 def _changed(trial: Trial, group: Group, **spec: object) -> Payload:
     manifest = trial.manifest_at(group.manifest)
-    body = Raw(canonical({**manifest, "spec": {**manifest["spec"], **spec}}))
+    body = Raw(canonical_json({**manifest, "spec": {**manifest["spec"], **spec}}))
     fields: dict[str, Any] = {"key": group.key, "object": body}
     return PAYLOADS[f"{group.kind}Updated"](**fields)

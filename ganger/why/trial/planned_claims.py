@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import (
     RESOURCE_CLAIM_TEMPLATE,
     Kind,
 )
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PersistentVolumeClaimAdded, PodAdded, ResourceClaimAdded
 from ganger.domain.state.state import State
 from ganger.why.trial.trial import Trial
@@ -75,12 +75,12 @@ class PlannedClaims:
         ):
             for name, asked in specs.items():
                 claim = _manifest(kind, {**shared, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked)
-                yield added(key=f"{key}-{name}", object=Raw(canonical(claim)))
+                yield added(key=f"{key}-{name}", object=Raw(canonical_json(claim)))
         volumes = [each for each in spec.get("volumes") or () if each.get("name", "") not in self.left_out]
         made = [{"name": name, "resourceClaimName": f"{pod}-{name}"} for name in self._devices]
         body = _manifest(POD, metadata, {**spec, "volumes": volumes})
         body["status"] = {"resourceClaimStatuses": made}
-        yield PodAdded(key=key, group=group, object=Raw(canonical(body)))
+        yield PodAdded(key=key, group=group, object=Raw(canonical_json(body)))
 
 
 def _manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:

@@ -19,8 +19,8 @@ from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.events import CLUSTER, Advised, subjects
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.events import CLUSTER, Advised, subjects_of_event
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
 from ganger.domain.workloads.jobs.registry import READER_OF
@@ -184,8 +184,8 @@ def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
         return _ChangesSince(everything=True)
     changes = _ChangesSince()
     for stored in log.read(after, until):
-        payload = CURRENT.event(stored.type, stored.line).payload
-        refs = [] if isinstance(payload, Advised) else list(map(Ref.of, subjects(payload)))
+        payload = EVENT_READER.decode_event(stored.type, stored.line).payload
+        refs = [] if isinstance(payload, Advised) else list(map(Ref.of, subjects_of_event(payload)))
         for ref in [each for each in refs if each.namespace] or refs:  # a Pod does not change its node
             changes.everything |= ref.kind == CLUSTER
             if ref.kind in _OF_ONE_JOB:

@@ -15,7 +15,7 @@ from ganger.api.kubernetes.resource import Resource, resources
 from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch
 from ganger.api.log_stream import Tail
 from ganger.domain.kube.kinds import KINDS, POD
-from ganger.domain.log.upcasters import draft
+from ganger.domain.log.upcasters import draft_event
 from ganger.domain.state.conditions import as_of
 from ganger.domain.state.state import State
 from ganger.history.changes import Changes, ObjectVersions
@@ -428,7 +428,7 @@ def _kept_in(store: Store, log: EventLog, book: MemoryCluster) -> Cluster:
     for first, after in pairwise(firsts):
         batch = book.events[first - 1 : after - 1]
         log.append(
-            [draft(event.payload, actor="test") for event in batch], at=batch[0].at, expected=first - 1
+            [draft_event(event.payload, actor="test") for event in batch], at=batch[0].at, expected=first - 1
         )
     return Cluster.open(store, log.stream, clock=VirtualClock(book.now))
 

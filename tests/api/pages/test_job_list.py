@@ -12,7 +12,7 @@ from ganger.api.pages.job_list import JOBS, _Row
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ClusterObserved, NodeAdded
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
@@ -143,7 +143,7 @@ def test_a_cluster_without_nodes_has_no_figure_of_use(api: Api) -> None:
 
 @pytest.mark.parametrize("lacks", [(), ("pods were read in namespace default only",)])
 def test_the_use_of_one_namespace_is_not_given_as_that_of_the_cluster(api: Api, lacks) -> None:
-    added = NodeAdded(key="n1", object=msgspec.Raw(canonical(node("n1"))))
+    added = NodeAdded(key="n1", object=msgspec.Raw(canonical_json(node("n1"))))
     api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
     assert ("in use in the cluster" in _page(api, "/ui").text) is not bool(lacks)
 

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from ganger.api.pages import nodes
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ClusterObserved, NodeAdded
 from support.objects.build import GPU, node, pod
 from support.pages.html_pages import Page
@@ -102,7 +102,7 @@ def test_a_tenant_sees_the_same_bars(mixed: Api, tmp_path) -> None:
 def test_an_observed_node_has_its_condition_and_its_bounds(api: Api, lacks: tuple[str, ...]) -> None:
     down = node("n1", gpu=8)
     down["status"]["conditions"] = [{"type": "Ready", "status": "Unknown"}]
-    added = NodeAdded(key="n1", object=msgspec.Raw(canonical(down)))
+    added = NodeAdded(key="n1", object=msgspec.Raw(canonical_json(down)))
     api.served.cluster.append_observed([ClusterObserved(source="api", lacks=lacks), added])
     text = Page(api.client.get("/ui/nodes").text).text
     assert "n1 NotReady" in text

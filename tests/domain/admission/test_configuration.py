@@ -23,7 +23,7 @@ from ganger.domain.kube.profile import (
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.nodes.plugins.registry import FILTERS
 from ganger.testing.profiles import profiles
 
@@ -44,7 +44,7 @@ def configured(text: str) -> SchedulerConfigured:
 
 def profile(text: str) -> Profile:
     """The profile of `default-scheduler` whose fields are `text`, in one line."""
-    return configured(f"profiles: [{{{text}}}]").profile("default-scheduler")
+    return configured(f"profiles: [{{{text}}}]").profile_of("default-scheduler")
 
 
 def args(plugin: str, text: str) -> str:
@@ -194,7 +194,7 @@ def test_which_plugins_are_on(text: str, expected: Profile) -> None:
     ],
 )
 def test_what_arguments_mean(plugin: str, text: str, expected: Profile) -> None:
-    assert configured(args(plugin, text)).profile("default-scheduler") == expected
+    assert configured(args(plugin, text)).profile_of("default-scheduler") == expected
 
 
 def test_each_scheduler_has_its_profile() -> None:
@@ -203,7 +203,7 @@ def test_each_scheduler_has_its_profile() -> None:
         " [{name: NodeName}]}}}, {schedulerName: c}]"
     )
     assert config.scheduler_names == ("default-scheduler", "b", "c")
-    assert [config.profile(name) for name in ("default-scheduler", "b", "c", "d")] == [
+    assert [config.profile_of(name) for name in ("default-scheduler", "b", "c", "d")] == [
         Profile(), without("NodeName"), Profile(), Profile(),
     ]  # fmt: skip
 
@@ -351,8 +351,8 @@ def test_what_is_shown_is_read_as_the_same(config: SchedulerConfigured) -> None:
     read = read_configuration(shown)
     assert read.notes == ()
     assert configuration_of(read.config) == shown
-    line = encode_line(draft(read.config, actor="user"), position=1, batch=1, at=0)
-    assert CURRENT.event("SchedulerConfigured", line).payload == read.config
+    line = encode_line(draft_event(read.config, actor="user"), position=1, batch=1, at=0)
+    assert EVENT_READER.decode_event("SchedulerConfigured", line).payload == read.config
 
 
 @pytest.mark.parametrize("factor", ["0", "0.1", "4.0", "999999.000001"])
@@ -365,7 +365,7 @@ def test_a_hold_factor_is_exact(factor: str) -> None:
 
 def test_the_default_spelt_out_takes_no_bytes() -> None:
     spelt_out = configuration_of(SchedulerConfigured())
-    assert draft(read_configuration(spelt_out).config, actor="user").payload == b"{}"
+    assert draft_event(read_configuration(spelt_out).config, actor="user").payload == b"{}"
 
 
 def test_bytes_hold_what_is_not_at_its_default() -> None:
@@ -373,7 +373,7 @@ def test_bytes_hold_what_is_not_at_its_default() -> None:
         "podMaxBackoffSeconds: 10\nprofiles: [{schedulerName: a, plugins: {filter: {disabled: [{name:"
         " NodeName}]}, score: {enabled: [{name: NodeAffinity, weight: 500}]}}}, {schedulerName: b}]"
     )
-    assert draft(config, actor="user").payload == (
+    assert draft_event(config, actor="user").payload == (
         b'{"profiles":[{"disabledFilters":["NodeName"],"weights":{"nodeAffinity":500}}],'
         b'"schedulerNames":["a","b"]}'
     )

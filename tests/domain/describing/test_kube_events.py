@@ -63,7 +63,7 @@ class Telling:
     def _about(self, key: str) -> Iterator[ev.Event]:
         for event in self._book.events:
             subject = f"Pod/{key}"
-            if isinstance(event.payload, ev.GroupAttempted) or subject in ev.subjects(event.payload):
+            if isinstance(event.payload, ev.GroupAttempted) or subject in ev.subjects_of_event(event.payload):
                 yield event
 
     def _attempt(self, position: int) -> ev.GroupAttempted:

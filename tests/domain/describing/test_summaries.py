@@ -9,7 +9,7 @@ from ganger.domain.describing.changed_fields import changed_fields
 from ganger.domain.describing.event_summaries import summary_of
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from support.objects.build import START, Manifest, MemoryLog, fact, group, node, pod
 from support.objects.claim_kinds import example
 
@@ -20,7 +20,7 @@ DELETION = ev.Deletion(at=START, grace=30)
 
 
 def raw(value: Any) -> msgspec.Raw:
-    return msgspec.Raw(canonical(value))
+    return msgspec.Raw(canonical_json(value))
 
 
 def updated(manifest: Manifest) -> ev.Payload:

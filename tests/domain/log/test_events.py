@@ -7,9 +7,9 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical, decode_line, encode_line
-from ganger.domain.log.events import PAYLOADS, Event, Fact, ObjectPayload, Payload, kind_of, subjects
-from ganger.domain.log.upcasters import CURRENT, draft
+from ganger.domain.log.envelope import canonical_json, decode_line, encode_line
+from ganger.domain.log.events import PAYLOADS, Event, Fact, ObjectPayload, Payload, kind_of, subjects_of_event
+from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from support.objects.build import fact, group, node, pod
 from support.objects.strategies import logs
 
@@ -36,11 +36,11 @@ def test_fields_stand_in_the_order_of_the_wire(struct: type[Fact]) -> None:
 @given(logs(min_size=10))
 def test_a_payload_is_canonical_and_reads_back_the_same(log: list[Event]) -> None:
     for event in log:
-        written = draft(event.payload, actor="test", cause=3)
-        assert written.payload == canonical(msgspec.json.decode(written.payload))
+        written = draft_event(event.payload, actor="test", cause=3)
+        assert written.payload == canonical_json(msgspec.json.decode(written.payload))
         line = encode_line(written, position=event.position, batch=event.position, at=event.at)
-        assert line == canonical(msgspec.json.decode(line))
-        read = CURRENT.event(written.type, line)
+        assert line == canonical_json(msgspec.json.decode(line))
+        read = EVENT_READER.decode_event(written.type, line)
         assert (read.position, read.at, read.payload) == (event.position, event.at, event.payload)
         assert decode_line(line).subjects == tuple(sorted(set(written.subjects)))
 
@@ -103,7 +103,7 @@ def test_a_payload_is_canonical_and_reads_back_the_same(log: list[Event]) -> Non
     ],
 )
 def test_subjects(payload: Payload, expected: list[str]) -> None:
-    assert list(subjects(payload)) == expected
+    assert list(subjects_of_event(payload)) == expected
 
 
 @pytest.mark.parametrize("payload", get_args(ObjectPayload), ids=lambda payload: payload.__name__)
@@ -111,9 +111,11 @@ def test_kind_of_an_object_fact(payload: type[Fact]) -> None:
     fields = {"uid": "u"} if payload.__name__.endswith("Deleted") else {"object": msgspec.Raw(b"{}")}
     kind = kind_of(payload(key="default/a", **fields))
     assert payload.__name__ in (f"{kind}Added", f"{kind}Updated", f"{kind}Deleted")
-    assert subjects(payload(key="default/a", **fields)) == (f"{kind}/default/a",)
+    assert subjects_of_event(payload(key="default/a", **fields)) == (f"{kind}/default/a",)
 
 
 def test_a_field_at_its_default_is_left_out() -> None:
-    assert draft(ev.SchedulerConfigured(), actor="user").payload == b"{}"
-    assert draft(ev.SchedulerConfigured(retry="byClock"), actor="user").payload == b'{"retry":"byClock"}'
+    assert draft_event(ev.SchedulerConfigured(), actor="user").payload == b"{}"
+    assert (
+        draft_event(ev.SchedulerConfigured(retry="byClock"), actor="user").payload == b'{"retry":"byClock"}'
+    )

@@ -7,9 +7,9 @@ from hypothesis import given
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
-from ganger.domain.log.envelope import Draft, canonical, encode_line
+from ganger.domain.log.envelope import Draft, canonical_json, encode_line
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Fact, GroupAttempted, SchedulerConfigured
-from ganger.domain.log.upcasters import CURRENT, UPCASTERS, Reader, draft
+from ganger.domain.log.upcasters import EVENT_READER, UPCASTERS, EventReader, draft_event
 from support.objects.build import fact, node
 from support.objects.strategies import logs
 
@@ -30,7 +30,7 @@ def renamed(payload: dict) -> dict:
     return {"car": payload["car"], "to": payload["gear"], "why": "upcast"}
 
 
-READER = Reader(
+READER = EventReader(
     payloads={**PAYLOADS, "GearChanged": GearChanged},
     versions={**VERSIONS, "GearChanged": 3},
     upcasters={("GearChanged", 1): to_number, ("GearChanged", 2): renamed},
@@ -38,7 +38,7 @@ READER = Reader(
 
 
 def line(version: int, payload: object, kind: str = "GearChanged") -> bytes:
-    written = Draft(type=kind, version=version, subjects=(), payload=canonical(payload), actor="test")
+    written = Draft(type=kind, version=version, subjects=(), payload=canonical_json(payload), actor="test")
     return encode_line(written, position=7, batch=6, at=123)
 
 
@@ -54,7 +54,7 @@ def line(version: int, payload: object, kind: str = "GearChanged") -> bytes:
     ],
 )
 def test_a_line_of_any_version_is_read(version: int, payload: object, expected: GearChanged) -> None:
-    event = READER.event("GearChanged", line(version, payload))
+    event = READER.decode_event("GearChanged", line(version, payload))
     assert (event.position, event.at, event.payload) == (7, 123, expected)
 
 
@@ -62,7 +62,7 @@ def test_a_line_of_any_version_is_read(version: int, payload: object, expected: 
 def test_an_old_line_that_today_would_read_otherwise_is_still_an_old_line(version: int) -> None:
     """It has all of today's fields too; what counts is the version that it names."""
     old = line(version, {"car": "a", "gear": "4" if version == 1 else 4, "to": 9})
-    assert READER.event("GearChanged", old).payload == GearChanged(car="a", to=4, why="upcast")
+    assert READER.decode_event("GearChanged", old).payload == GearChanged(car="a", to=4, why="upcast")
 
 
 @pytest.mark.parametrize(
@@ -104,7 +104,7 @@ def test_an_old_line_that_today_would_read_otherwise_is_still_an_old_line(versio
 )
 def test_what_cannot_be_read_is_refused_with_its_position(bad: bytes, text: str) -> None:
     with pytest.raises(CorruptLog) as caught:
-        READER.event("GearChanged", bad)
+        READER.decode_event("GearChanged", bad)
     assert str(caught.value).startswith("position 7: ")
     assert text in str(caught.value)
     assert caught.value.position == 7
@@ -112,13 +112,13 @@ def test_what_cannot_be_read_is_refused_with_its_position(bad: bytes, text: str)
 
 def test_an_unknown_type_is_refused_with_its_position() -> None:
     with pytest.raises(CorruptLog, match="position 7: unknown event type 'GearChanged'"):
-        CURRENT.event("GearChanged", line(3, {}))
+        EVENT_READER.decode_event("GearChanged", line(3, {}))
 
 
 @pytest.mark.parametrize("damaged", [b"", b"{", b"[]", b'{"position":1}'], ids=repr)
 def test_a_line_that_is_none_is_refused(damaged: bytes) -> None:
     with pytest.raises(CorruptLog, match="not an event"):
-        READER.event("GearChanged", damaged)
+        READER.decode_event("GearChanged", damaged)
 
 
 @pytest.mark.parametrize(
@@ -135,14 +135,18 @@ def test_a_line_that_is_none_is_refused(damaged: bytes) -> None:
 def test_a_configuration_from_before_profiles_means_the_same(
     payload: dict, expected: SchedulerConfigured
 ) -> None:
-    read = CURRENT.event("SchedulerConfigured", line(1, payload, kind="SchedulerConfigured")).payload
+    read = EVENT_READER.decode_event(
+        "SchedulerConfigured", line(1, payload, kind="SchedulerConfigured")
+    ).payload
     assert read == expected
     assert isinstance(read, SchedulerConfigured)
-    assert read.profile("mine") == DEFAULT_PROFILE
+    assert read.profile_of("mine") == DEFAULT_PROFILE
 
 
 def test_a_policy_that_named_no_order_has_the_fair_one() -> None:
-    read = CURRENT.event("SchedulerConfigured", line(4, {"gpu": {}}, kind="SchedulerConfigured")).payload
+    read = EVENT_READER.decode_event(
+        "SchedulerConfigured", line(4, {"gpu": {}}, kind="SchedulerConfigured")
+    ).payload
     assert read == SchedulerConfigured(gpu=GpuPolicy(order="fair", hold_factor_millionths=4_000_000))
 
 
@@ -151,7 +155,7 @@ def test_the_facts_of_an_attempt_of_version_1_are_found_in_its_sentences(log: li
     for event in log:
         if isinstance(event.payload, GroupAttempted):
             old = line(1, as_version_1(event.payload), kind="GroupAttempted")
-            assert CURRENT.event("GroupAttempted", old).payload == event.payload
+            assert EVENT_READER.decode_event("GroupAttempted", old).payload == event.payload
 
 
 def as_version_1(attempt: GroupAttempted) -> dict:
@@ -164,9 +168,9 @@ def as_version_1(attempt: GroupAttempted) -> dict:
 
 
 def test_todays_lines_need_no_upcaster() -> None:
-    written = draft(fact(node("n")), actor="test")
+    written = draft_event(fact(node("n")), actor="test")
     assert written.version == VERSIONS["NodeAdded"]
-    event = CURRENT.event("NodeAdded", encode_line(written, position=1, batch=1, at=0))
+    event = EVENT_READER.decode_event("NodeAdded", encode_line(written, position=1, batch=1, at=0))
     assert event.payload == fact(node("n"))
 
 

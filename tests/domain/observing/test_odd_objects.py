@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.resources import amounts_of
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state import stored_manifests
 from ganger.store.engine import Store
 from ganger.store.recorder_pages import RecorderPages
@@ -41,7 +41,9 @@ def _event(namespace: str, about: str, uid: str = "u", **fields: str) -> Manifes
 def test_the_requests_of_a_container_are_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(stored_manifests, "amounts_of", parse := Mock(wraps=amounts_of))
     requests = {f"example.com/r{number}": "1" for number in range(50)}
-    spec = stored_manifests.read_template(canonical({"containers": [{"resources": {"requests": requests}}]}))
+    spec = stored_manifests.read_template(
+        canonical_json({"containers": [{"resources": {"requests": requests}}]})
+    )
     assert (len(spec.extended), parse.call_count) == (50, 1)
 
 

@@ -7,7 +7,7 @@ import msgspec
 
 from ganger.domain.kube.pod_affinity import peer_of
 from ganger.domain.kube.pod_shape import shape_of
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
@@ -18,7 +18,7 @@ from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
 def _pod(spec: dict[str, Any], namespace: str, index: str, node: str | None) -> PodManifest:
     metadata = {"name": "p", "namespace": namespace, "labels": {"index": index, "job": "j"}}
     placed = {} if node is None else {"nodeName": node}
-    return read_pod(msgspec.Raw(canonical({"metadata": metadata, "spec": spec | placed})))
+    return read_pod(msgspec.Raw(canonical_json({"metadata": metadata, "spec": spec | placed})))
 
 
 def _specs(node: str) -> list[dict[str, Any]]:
@@ -57,7 +57,7 @@ def test_pods_of_a_job_share_their_equal_labels() -> None:
 
 
 def test_a_copy_of_a_state_shares_specs_but_no_pods() -> None:
-    body = msgspec.Raw(canonical({"metadata": {"name": "p", "namespace": "a"}}))
+    body = msgspec.Raw(canonical_json({"metadata": {"name": "p", "namespace": "a"}}))
     state = fold(State(), [Event(1, 0, PodAdded(key="a/p", object=body))])
     copy = copy_state(state)
     assert encode_state(copy) == encode_state(state)

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.log.events import KindListed, PodUpdated
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import carried_positions, start_of_batch
@@ -77,7 +77,7 @@ def test_a_state_which_does_not_follow_from_the_events_is_noticed(sqlite_store: 
     record.see(bound(pod("a"), "n1"))
     log, state = record.cluster.log, record.cluster.state
     stored = log.read_positions(carried_positions(log, state))
-    events = [CURRENT.event(each.type, each.line) for each in stored if each.type != "Advised"]
+    events = [EVENT_READER.decode_event(each.type, each.line) for each in stored if each.type != "Advised"]
     assert can_be_rebuilt(state, events)
     for missing in events:
         assert not can_be_rebuilt(state, [each for each in events if each is not missing])

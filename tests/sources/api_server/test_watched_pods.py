@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, NotUnderstood, Payload, PodAdded
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.sources.api_server.watches import pod_in
@@ -67,7 +67,7 @@ def test_parts_in_bytes_become_canonical_and_lose_what_is_not_kept() -> None:
     (added,) = _told_both_ways([_line("ADDED", listed_pod("a/p", spec))])
     assert isinstance(added, PodAdded)
     manifest = bytes(added.object)
-    assert manifest == canonical(json.loads(manifest))
+    assert manifest == canonical_json(json.loads(manifest))
     assert json.loads(manifest)["spec"].keys() == spec.keys() - {"affinity"}
     assert b"hidden" not in manifest
 

@@ -21,7 +21,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import ClusterObserved, Event, PodAdded, PodGroupAdded, VerdictObserved
-from ganger.domain.log.upcasters import CURRENT
+from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -205,7 +205,7 @@ def test_why_answers_for_past_times_as_for_the_watch(sqlite_store: Store, second
 def _created(cluster: Cluster) -> Iterator[tuple[Kind, str]]:
     """The Pods and groups that were ever there."""
     for stored in cluster.log.read():
-        match CURRENT.event(stored.type, stored.line).payload:
+        match EVENT_READER.decode_event(stored.type, stored.line).payload:
             case PodAdded() as added:
                 yield POD, added.key
             case PodGroupAdded() as added:

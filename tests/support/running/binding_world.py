@@ -51,7 +51,9 @@ class BindingWorld:
         self._writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
         self._versions, self._told = {}, None
         self._actuators = [Evictor(), Binder(lambda _, pod: self.readiness.get(pod.key, ClaimsReady()))]
-        self.commit(self.state.observed.handed_to(("ganger",), evicts_others=self._evicts_others))
+        self.commit(
+            self.state.observed.scheduler_change_events(("ganger",), evicts_others=self._evicts_others)
+        )
 
     def add_pod(self, name, spec=None, **metadata):
         container = {"name": "c", "image": "i", "resources": {"requests": {"cpu": "1"}}}

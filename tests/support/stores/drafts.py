@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from hypothesis import strategies as st
 
-from ganger.domain.log.envelope import Draft, canonical
+from ganger.domain.log.envelope import Draft, canonical_json
 
 TYPES = ("PodAdded", "PodUpdated", "GroupAttempted", "PodBound", "NodeDeleted")
 
@@ -21,7 +21,7 @@ def draft(
         type=kind,
         version=1,
         subjects=(f"Pod/default/{name}",) if subjects is None else tuple(sorted(subjects)),
-        payload=canonical({"pod": f"default/{name}"}),
+        payload=canonical_json({"pod": f"default/{name}"}),
         actor="test",
         cause=cause,
     )
@@ -42,7 +42,7 @@ def any_draft() -> st.SearchStrategy[Draft]:
             type=kind,
             version=1,
             subjects=tuple(sorted(subjects)),
-            payload=canonical({"name": name}),
+            payload=canonical_json({"name": name}),
             actor="test",
             cause=cause,
         ),

@@ -10,7 +10,7 @@ from ganger.domain.describing.figures import EntityAhead, Figures, OnNode, Reaso
 from ganger.domain.kube.messages import GATED_MESSAGE, NO_VICTIMS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.why.answer.explanation import at_level
 from support.objects.build import GPU, START, MemoryLog, composite, group, node, pod
@@ -69,7 +69,7 @@ def one_left_over() -> MemoryLog:
 
 
 def finished() -> MemoryLog:
-    status = msgspec.Raw(canonical({"phase": "Succeeded"}))
+    status = msgspec.Raw(canonical_json({"phase": "Succeeded"}))
     story = running()
     for member in list(story.state.pods.values()):
         story.append(ev.PodUpdated(key=member.key, group=member.group, node=member.node, status=status))

@@ -7,14 +7,14 @@ import msgspec
 import pytest
 
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.testing.manifests import priority_class
 from support.objects.books import MemoryCluster
 from support.objects.build import START, MemoryLog, composite, group, node, pod
 from support.objects.trees import leaf, within
 
 GANG = "PodGroup/default/g"
-ENDED = msgspec.Raw(canonical({"phase": "Succeeded"}))
+ENDED = msgspec.Raw(canonical_json({"phase": "Succeeded"}))
 
 
 def members(count: int, *, first: int = 0, **spec: Any) -> list[dict[str, Any]]:

@@ -61,7 +61,7 @@ def test_no_change_is_said_to_stop_the_victims_of_another_job(tmp_path):
     objects = in_pool("a"), in_pool("b"), *busy, waiting("other", "a", 100), waiting("own", "b", 10)
     with observed(tmp_path, added(*objects), listed=True) as cluster:
         trial = Trial(cluster, cluster.state, cluster.state.at)
-        trial = trial.assume(cluster.state.observed.handed_to(("ganger",), evicts_others=False))
+        trial = trial.assume(cluster.state.observed.scheduler_change_events(("ganger",), evicts_others=False))
         changes = changes_on(trial, "Pod", "default/own", SearchBudget(200)).changes
     evicts = {each.kind: each.evicts for each in changes}
     assert evicts["delete"] == ()

@@ -228,7 +228,7 @@ def test_each_count_in_a_story_is_that_of_its_events(tmp_path_factory, actions):
                 assert world.cluster.position == position  # such as a Pod that does not exist
         story, now = world.story(), world.clock.now()
         log = [world.cluster.event(each + 1) for each in range(world.cluster.position)]
-    own = [each for each in log if GANG in ev.subjects(each.payload)]
+    own = [each for each in log if GANG in ev.subjects_of_event(each.payload)]
     _check_pod_counts(story.items, own)
     _check_waits(story.items, own, log)
     uids = [

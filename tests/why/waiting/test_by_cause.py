@@ -188,7 +188,7 @@ def test_a_wait_goes_on_while_pods_are_replaced_but_not_for_a_new_job(world):
 
 def test_under_ganger_schedule_the_jobs_of_other_schedulers_have_their_causes(world):
     cluster = world.live.cluster
-    cluster.append_observed(list(cluster.state.observed.handed_to(("ganger",))))
+    cluster.append_observed(list(cluster.state.observed.scheduler_change_events(("ganger",))))
     world.after(node("n", gpu=8), refused(pod("huge", gpu=16), "0/1 nodes are available"))
     (job,), (listed,) = world.jobs.values(), overview_at(cluster, None, None).items
     assert (job.code, job.outlook) == ("scheduling.resources", "stuck")

@@ -29,7 +29,7 @@ from ganger.domain.devices.resource_claims import ClaimConsumer, ClaimedDevices,
 from ganger.domain.kube.kinds import POD, POD_GROUP, Kind
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.log import events as ev
-from ganger.domain.log.envelope import canonical
+from ganger.domain.log.envelope import canonical_json
 from ganger.domain.nodes.node_columns import Points
 from ganger.domain.nodes.plugins.claims.claim_cycle import (
     FITS,
@@ -331,4 +331,4 @@ def _unallocated(used: Sequence[UsedClaim]) -> list[ResourceClaimFacts]:
 
 
 def _raw(manifest: object) -> msgspec.Raw:
-    return msgspec.Raw(canonical(manifest))
+    return msgspec.Raw(canonical_json(manifest))
