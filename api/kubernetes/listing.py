@@ -19,7 +19,7 @@ from ganger.domain.admission import label_selectors
 from ganger.domain.admission.label_selectors import LabelSelector, SelectorRequirement, selects
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.state.budgets import Counted
+from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
@@ -191,7 +191,7 @@ def list_objects(
 
 def _candidates(
     cluster: Cluster, selection: Selection, state: State | None, now: int, after: str
-) -> tuple[list[Visible], Mapping[str, Counted], int]:
+) -> tuple[list[Visible], Mapping[str, BudgetCounts], int]:
     """Copies of the records that may be selected, their counts, and the position that both are as of.
 
     Copies, so that the worker need not wait while their manifests are read.
@@ -205,7 +205,7 @@ def _candidates(
 
 def _records(
     cluster: Cluster, state: State | None, now: int, selection: Selection, after: str
-) -> tuple[list[Visible], Mapping[str, Counted]]:
+) -> tuple[list[Visible], Mapping[str, BudgetCounts]]:
     prefix = "" if selection.namespace is None else f"{selection.namespace}/"
     then = state or cluster.state
     found = [
@@ -235,7 +235,7 @@ def _may_match(fields: FieldSelector, record: Visible) -> bool:
 
 
 def _selected(
-    cluster: Cluster, selection: Selection, records: list[Visible], counts: Mapping[str, Counted]
+    cluster: Cluster, selection: Selection, records: list[Visible], counts: Mapping[str, BudgetCounts]
 ) -> Iterator[dict[str, Any]]:
     for shown in cluster.shown_records(records, counts):
         if is_selected(selection, shown):

@@ -172,7 +172,7 @@ def _count(state: State, now: int) -> Count[tuple[Lane, str]]:
     """How many entities of each type wait in each lane, and how many `pods` are in them."""
     found: Count[tuple[Lane, str]] = Count()
     for entity in state.queue.entities.values():
-        lane = state.queue.lane(entity, now)
+        lane = state.queue.lane_of(entity, now)
         found[lane, "pod" if entity.is_pod else "podgroup"] += 1
         found[lane, "pods"] += 1 if entity.is_pod else len(state.waiting_pods(entity.name).pending)
     return found

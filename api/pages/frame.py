@@ -29,7 +29,7 @@ from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.state.group_forest import MOST_LEVELS
+from ganger.domain.state.group_forest import MAX_TREE_LEVELS
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
@@ -314,6 +314,6 @@ def followed_subjects(state: State, kind: Kind, key: str) -> tuple[str, ...]:
         return (own, *followed_subjects(state, POD_GROUP, pod.group))
     if kind is not POD_GROUP:
         return (own,)
-    chain = state.forest.chain(kind.name, key)
-    above = [each.subject for each in chain.groups[:MOST_LEVELS]]
+    chain = state.forest.ancestor_chain(kind.name, key)
+    above = [each.subject for each in chain.groups[:MAX_TREE_LEVELS]]
     return tuple(above if chain.missing is None else [*above, chain.missing])

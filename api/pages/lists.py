@@ -79,7 +79,7 @@ _Cells = tuple[str, tuple[str, ...]]
 
 def _pod_group(state: State, key: str, now: int) -> _Cells:
     group, members = state.groups[key], state.members_of(key)
-    started = f"{len(members.bound)} of {members.created}"
+    started = f"{len(members.bound)} of {members.created_count}"
     return _lane(state, state.forest.entity_name(key), now, started=bool(members.bound)), (
         _policy(group, "minCount"),
         started,
@@ -91,7 +91,7 @@ def _pod_group(state: State, key: str, now: int) -> _Cells:
 def _composite(state: State, key: str, now: int) -> _Cells:
     group = state.composites[key]
     leaves = [state.members_of(leaf.key) for leaf in state.forest.leaves(key)]
-    bound, created = sum(len(each.bound) for each in leaves), sum(each.created for each in leaves)
+    bound, created = sum(len(each.bound) for each in leaves), sum(each.created_count for each in leaves)
     return _lane(state, state.forest.entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)), (
         _policy(group, "minGroupCount"),
         f"{bound} of {created}",
@@ -122,7 +122,7 @@ def _lane(state: State, entity: str, now: int, *, started: bool) -> str:
     """The lane in which `entity` waits. If it does not wait: `started`, or nothing."""
     waiting = state.queue.entities.get(entity)
     if waiting is not None:
-        return state.queue.lane(waiting, now).value
+        return state.queue.lane_of(waiting, now).value
     if any(state.entity_name(state.pods[key]) == entity for key in state.assumed):
         return BINDING
     return "started" if started else ""

@@ -22,7 +22,7 @@ from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.wording import gpu_figure, number_of
 from ganger.domain.state.state import State
-from ganger.domain.state.totals import is_extended
+from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.tables.node_use import STATES, NodeUse, use_of_nodes
 from ganger.worker.cluster import Cluster
@@ -153,7 +153,7 @@ def _row(state: State, node: NodeUse, largest: Gpus) -> _Row:
             left += amount
     use = f"{_number(node.used)} of {_number(node.gpus)}" if bar else ""
     of_gpus = dict(gpu_amounts(state.nodes.facts(node.name).allocatable.items(), state.gpu_claims.named))
-    others = [name for name in node.left if is_extended(name) and name not in of_gpus]
+    others = [name for name in node.left if is_extended_resource(name) and name not in of_gpus]
     return _Row(
         name=node.name,
         state=node.state,

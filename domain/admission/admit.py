@@ -25,7 +25,7 @@ from ganger.domain.kube.alpha_groups import as_current
 from ganger.domain.kube.kinds import POD, Kind, kind_of
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.state.objects import TERMINAL_PHASES, PriorityClassFacts
-from ganger.domain.state.stored_manifests import RUN_SECONDS, can_run_for
+from ganger.domain.state.stored_manifests import RUN_SECONDS, is_valid_run_seconds
 
 UNKNOWN_FIELD = "unknown field "
 """The beginning of the warning for a field that Kubernetes does not have."""
@@ -332,7 +332,7 @@ def _notes_on_ignored(kind: Kind, manifest: Mapping[str, Any]) -> Iterator[str]:
     if kind is not POD:
         return
     seconds = (manifest["metadata"].get("annotations") or {}).get(RUN_SECONDS)
-    if seconds is not None and not can_run_for(seconds):
+    if seconds is not None and not is_valid_run_seconds(seconds):
         path = f"metadata.annotations[{RUN_SECONDS}]"
         yield f'{path}: "{seconds}" is ignored: must be a whole number of seconds with at most ten digits'
     for field, why in IGNORED_IN_POD_SPEC.items():

@@ -15,7 +15,7 @@ from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, KINDS, POD, POD_GROUP, VOLUME_KINDS, Kind, kind_of
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.stored_manifests import FOLLOWERS, MOST_FOLLOWERS
+from ganger.domain.state.stored_manifests import FOLLOWERS, MAX_FOLLOWERS
 
 _KINDS = {kind.name: kind for kind in KINDS}
 _NOT_READ = re.compile(
@@ -82,7 +82,7 @@ def _check_body(kind: Kind, body: dict[str, Any]) -> None:
 
 class _Followers(msgspec.Struct, rename="camel"):
     leader: str
-    count: Annotated[int, msgspec.Meta(ge=0, le=MOST_FOLLOWERS)]
+    count: Annotated[int, msgspec.Meta(ge=0, le=MAX_FOLLOWERS)]
     topology_key: str = ""
     spec: dict[str, Any] | None = None
 

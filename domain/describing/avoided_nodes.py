@@ -7,8 +7,8 @@ from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices, skipped_by
-from ganger.domain.state.gpu.closures import DEVICE_ERROR
-from ganger.domain.state.gpu.part import DeviceErrors, Refusal
+from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
+from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -18,7 +18,7 @@ IS_AVOIDED = "is avoided, because it has refused Pods"
 
 def avoided_nodes(
     state: State, entity: Entity, pods: Iterable[Pod], now: int
-) -> dict[str, Refusal | DeviceErrors]:
+) -> dict[str, NodeRefusal | DeviceErrors]:
     """The nodes that could have one of the `pods` of `entity`, but count as full at `now`.
 
     Each has the record for which it does. A node that is closed after device errors still takes Pods that
@@ -29,7 +29,7 @@ def avoided_nodes(
         return {}
     alike = list({pod.spec.shape: pod for pod in pods}.values())
     with_devices = [pod for pod in alike if pod.spec.extended]
-    found: dict[str, Refusal | DeviceErrors] = {
+    found: dict[str, NodeRefusal | DeviceErrors] = {
         each.node: each for each in skipped_by(state, entity, now) if _could_have_any(state, each.node, alike)
     }
     for node in closed_nodes(state, entity.namespace, now):
@@ -42,15 +42,15 @@ def _could_have_any(state: State, node: str, pods: Sequence[Pod]) -> bool:
     return any(could_have(state.nodes.facts(node), pod.spec.shape) for pod in pods)
 
 
-def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, Refusal | DeviceErrors]) -> None:
+def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> None:
     """Count the `avoided` nodes as full, as an attempt does."""
-    leave_out(usage, (node for node, record in avoided.items() if isinstance(record, Refusal)))
+    leave_out(usage, (node for node, record in avoided.items() if isinstance(record, NodeRefusal)))
     leave_out_devices(usage, (node for node, record in avoided.items() if isinstance(record, DeviceErrors)))
 
 
-def why_avoided(node: str, record: Refusal | DeviceErrors, now: int) -> str:
+def why_avoided(node: str, record: NodeRefusal | DeviceErrors, now: int) -> str:
     """Until when `node` is avoided, and why. It names no other job."""
-    if isinstance(record, Refusal):
+    if isinstance(record, NodeRefusal):
         when = (
             f"until {rfc3339(record.until_us)}" if now < record.until_us else "while it reserves other nodes"
         )
@@ -60,7 +60,7 @@ def why_avoided(node: str, record: Refusal | DeviceErrors, now: int) -> str:
     return f"{node} is closed until {end}: {rejected}"
 
 
-def what_refused(refusal: Refusal) -> str:
+def what_refused(refusal: NodeRefusal) -> str:
     times = "" if refusal.times == 1 else f" {refusal.times} times in a row"
     if refusal.reason == BINDING_REFUSED:
         return f"the API server refused its binding to {refusal.node}{times}"

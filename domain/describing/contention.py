@@ -52,7 +52,7 @@ def waiting_since(state: State, record: Pod | Group) -> int | None:
     if isinstance(record, Pod):
         entity = state.entity_of(record)
     else:
-        entity = state.entity_with(record.kind, record.key)
+        entity = state.entity_of_group(record.kind, record.key)
     if entity is not None:
         return entity_waits_since(state, entity)
     if isinstance(record, Pod) or _has_run(state, record) or _has_pods(state, record):

@@ -16,7 +16,15 @@ from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.taints import written
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import compressed
-from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Condition, Group, NodeRecord, Pod, StoredObject
+from ganger.domain.state.objects import (
+    COMPOSITE,
+    POD_GROUP,
+    Group,
+    NodeRecord,
+    Pod,
+    StatusCondition,
+    StoredObject,
+)
 from ganger.domain.state.state import State
 
 Facets = dict[str, str]
@@ -193,9 +201,9 @@ def _held_nodes(state: State, subject: str) -> str | None:
 
 def _members(state: State, group: Group) -> str:
     if group.kind != POD_GROUP:
-        return f"{state.forest.ready_below(group.key)} ready"
+        return f"{state.forest.count_ready_children(group.key)} ready"
     members = state.members_of(group.key)
-    return f"{len(members.bound)}/{members.created} bound"
+    return f"{len(members.bound)}/{members.created_count} bound"
 
 
 def _node_facets(state: State, record: NodeRecord) -> Facets:
@@ -239,7 +247,7 @@ def _present(facets: Mapping[str, str | None]) -> Facets:
     return {name: value for name, value in facets.items() if value}
 
 
-def _told(condition: Condition | None) -> str | None:
+def _told(condition: StatusCondition | None) -> str | None:
     """A condition in short, without its time."""
     return None if condition is None else condition.reason or condition.status
 
@@ -254,8 +262,8 @@ def _lane_changes(before: State, after: State, then: int, now: int) -> Iterator[
         was, is_ = old.entities.get(name), new.entities.get(name)
         change = QueueChange(
             entity=name,
-            before=None if was is None else str(old.lane(was, then)),
-            after=None if is_ is None else str(new.lane(is_, now)),
+            before=None if was is None else str(old.lane_of(was, then)),
+            after=None if is_ is None else str(new.lane_of(is_, now)),
             attempts_before=0 if was is None else was.attempts,
             attempts_after=0 if is_ is None else is_.attempts,
         )

@@ -42,9 +42,9 @@ from ganger.domain.log.events import (
     Updated,
     VerdictObserved,
 )
-from ganger.domain.state.conditions import SCHEDULER_ERROR, pod_messages
+from ganger.domain.state.conditions import SCHEDULER_ERROR, pod_condition_messages
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import Specs, read_pod
+from ganger.domain.state.stored_manifests import SpecCache, read_pod
 
 HOUR: Final = 3600 * SECOND
 """Repeats within one hour of the clock count as one Event."""
@@ -174,7 +174,7 @@ def notes(findings: GroupAttempted) -> Iterator[tuple[str, str]]:
     """Every Pod that an attempt with these findings did not place, and the message of its Event."""
     for key in findings.skipped:
         yield key, skipped(key)
-    for keys, _, message in pod_messages(findings):
+    for keys, _, message in pod_condition_messages(findings):
         for key in keys:
             yield key, message
 
@@ -260,7 +260,7 @@ class OnePod:
         self._key = key
         self._attempt_at = lru_cache(1)(attempt_at)
         self._preemptor_at = preemptor_at
-        self._specs = Specs()
+        self._specs = SpecCache()
         self._pod: Regarding | None = None
         self._refused: list[str] | None = None
         """Reason and message of its condition PodScheduled if that is False."""
@@ -316,7 +316,7 @@ class OnePod:
                 return
 
     def _tried(self, findings: GroupAttempted, position: int) -> None:
-        for keys, *refused in pod_messages(findings):
+        for keys, *refused in pod_condition_messages(findings):
             if self._key in keys and refused != self._refused:
                 self._refused = refused
                 self._changed(position)

@@ -16,7 +16,7 @@ from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.scheduling.policy import Order
-from ganger.domain.state.gpu.minimum import TASK_LABEL, lacks_task
+from ganger.domain.state.gpu.minimum import TASK_LABEL, is_below_task_minimum
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
@@ -38,7 +38,7 @@ _CLAIM = tuple(
 
 def next_try_us(state: State, entity: Entity, now: int) -> int | None:
     """The earliest time of the next attempt of `entity`; None if it needs an event."""
-    match state.queue.lane(entity, now):
+    match state.queue.lane_of(entity, now):
         case Lane.ACTIVE:
             return now
         case Lane.BACKOFF:
@@ -51,7 +51,7 @@ def woken_by(state: State, entity: Entity) -> tuple[str, ...]:
     """The types of events that can cause the next attempt; none if it is due anyway."""
     if entity.gate is not None:
         return _freed_by(state, entity)
-    if state.others_decide or entity.verdict is LastOutcome.UNTRIED or state.queue.awake(entity):
+    if state.others_decide or entity.verdict is LastOutcome.UNTRIED or state.queue.is_woken(entity):
         return ()
     own = _OWN_OF_POD if entity.is_pod else (*_OWN_OF_GROUP, *_CHILDREN_OF[entity.kind])
     usage = _FREED if entity.wakes_on >= ChangeKind.FREED else ()
@@ -79,14 +79,14 @@ def _freed_by(state: State, entity: Entity) -> tuple[str, ...]:
 def line_of(state: State, entity: Entity, now: int) -> QueuePlace | None:
     """The place of `entity` among those that are due; None if it is not due."""
     queue = state.queue
-    if queue.lane(entity, now) is not Lane.ACTIVE:
+    if queue.lane_of(entity, now) is not Lane.ACTIVE:
         return None
 
     def due_in_order() -> tuple[Order, list[Entity]]:
-        due = (each for each in queue.entities.values() if queue.lane(each, now) is Lane.ACTIVE)
+        due = (each for each in queue.entities.values() if queue.lane_of(each, now) is Lane.ACTIVE)
         return (order := order_at(state, now)), sorted(due, key=order)
 
-    order, active = state.remembered(line_of, (state.position, now), due_in_order)
+    order, active = state.cached(line_of, (state.position, now), due_in_order)
     before = bisect_left(active, order(entity), key=order)
     holders = {each.entity for each in reservations(state, now)}
     ahead = tuple(
@@ -129,14 +129,14 @@ def next_step_of(state: State, entity: Entity, now: int) -> str:
     if state.others_decide:
         scheduler = next(state.pending_of(entity)).spec.scheduler
         return f"{scheduler} decides when it is tried{' again' if entity.rejected else ''}"
-    match state.queue.lane(entity, now):
+    match state.queue.lane_of(entity, now):
         case Lane.ACTIVE:
             line = line_of(state, entity, now)
             assert line is not None, "what is due has a place in line"
             return f"it is number {line.place} of {line.length} in the active queue"
         case Lane.BACKOFF if waits_without_backoff(state, entity):
             return f"retried {what_helps(state, entity, now)}"
-        case Lane.BACKOFF if state.queue.awake(entity):
+        case Lane.BACKOFF if state.queue.is_woken(entity):
             return f"it is in backoff and will be retried at {rfc3339(entity.due_us)}"
         case Lane.BACKOFF:
             return f"it is in backoff until {rfc3339(entity.due_us)}, then retried when something changes"
@@ -158,7 +158,7 @@ def awaited_victims(state: State, victims: Iterable[str]) -> Phrase:
 def _grace_of(ending: Iterable[Pod]) -> Phrase:
     """How long Pods that are being deleted may take; empty if there is no limit."""
     asked = [(pod, pod.deletion) for pod in ending if pod.deletion is not None]
-    if kept := [pod.subject for pod, deletion in asked if pod.held_back and not deletion.grace]:
+    if kept := [pod.subject for pod, deletion in asked if pod.has_finalizers and not deletion.grace]:
         return (
             "; ",
             Listed.of(*kept),
@@ -187,7 +187,7 @@ def _held(state: State, entity: Entity) -> str:
         return "; ".join((text, *(f"{each} does not exist" for each in _absent(state, entity))))
     if entity.gate.plugin == "GangScheduling" and root is not None:
         return _quorum_of(state, root)
-    if root is not None and root.kind == POD_GROUP and lacks_task(state, root):
+    if root is not None and root.kind == POD_GROUP and is_below_task_minimum(state, root):
         return _short_tasks(state, root)
     return f"it is gated: {entity.gate.text}"
 
@@ -205,14 +205,14 @@ def _short_tasks(state: State, root: Group) -> str:
 def _members_below(state: State, entity: Entity) -> int:
     """How many members all groups of the tree of `entity` have."""
     leaves = state.leaves_of(entity.kind, entity.key)
-    return sum(state.members_of(leaf).created for leaf in leaves)
+    return sum(state.members_of(leaf).created_count for leaf in leaves)
 
 
 def _quorum_of(state: State, root: Group) -> str:
     if root.kind == POD_GROUP:
-        exist = f"{state.members_of(root.key).created} of {root.min_count} members exist"
+        exist = f"{state.members_of(root.key).created_count} of {root.min_count} members exist"
         return "; ".join((exist, *uncounted(state, root)))
-    ready, groups = state.forest.ready_below(root.key), len(state.forest.children(root.key))
+    ready, groups = state.forest.count_ready_children(root.key), len(state.forest.children(root.key))
     verb = number_of(ready, "has", "have")
     return f"{ready} of its {groups} child groups {verb} a quorum, it needs {root.min_count}"
 
@@ -242,13 +242,13 @@ def missing_below(state: State, group: Group) -> tuple[str, ...]:
     """The Pods, or groups with a quorum, that `group` lacks itself, by count."""
     if group.kind == POD_GROUP:
         return missing_members(group.min_count, state.members_of(group.key))
-    lacking = group.min_count - state.forest.ready_below(group.key)
+    lacking = group.min_count - state.forest.count_ready_children(group.key)
     return () if lacking <= 0 else (f"{so_many(lacking, 'group')} with a quorum",)
 
 
 def missing_members(min_count: int, members: Members) -> tuple[str, ...]:
     """The missing members, by count."""
-    lacking = min_count - members.created
+    lacking = min_count - members.created_count
     return () if lacking <= 0 else (so_many(lacking, "Pod"),)
 
 

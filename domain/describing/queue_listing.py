@@ -12,7 +12,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.pre_bind import assumed_pods, not_ready
+from ganger.domain.state.pre_bind import assumed_pods, binding_blocker
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome
 from ganger.domain.state.state import State
 
@@ -59,7 +59,7 @@ def list_queue(state: State, now: int) -> QueueListing:
     """The queue of `state` at `now` (microseconds)."""
     places: dict[Lane, int] = {}
     waiters = []
-    for lane, entity in state.queue.in_order(now, order_at(state, now)):
+    for lane, entity in state.queue.entities_by_lane(now, order_at(state, now)):
         places[lane] = places.get(lane, 0) + 1
         waiters.append(
             QueuedEntity(
@@ -82,7 +82,7 @@ def list_queue(state: State, now: int) -> QueueListing:
 def order_at(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
     """The sort key by which entities are tried."""
     if state.policy is None:
-        return Entity.order
+        return Entity.sort_key
     from ganger.domain.scheduling.policies import policy_of  # `queue` starts without the cycle
 
     return policy_of(state).order(now)
@@ -95,7 +95,7 @@ def _binding(state: State) -> Iterator[QueuedEntity]:
         by_entity.setdefault(state.entity_name(pod), []).append(pod)
     for place, (name, pods) in enumerate(by_entity.items(), start=1):
         first = pods[0]
-        found = not_ready(state, first)
+        found = binding_blocker(state, first)
         what = (found and found.waits_for) or "its binding"
         yield QueuedEntity(
             entity=name,

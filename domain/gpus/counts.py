@@ -33,7 +33,7 @@ from ganger.domain.gpus.fractions import MEMORY, GpuFraction, fraction_in, may_h
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import Amount
-from ganger.domain.state.claims.gpu_claims import classes_for_gpus
+from ganger.domain.state.claims.gpu_claims import gpu_device_classes
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_template
@@ -233,7 +233,7 @@ class GpuCounts:
         named, devices = self._state.gpu_claims.named, self._state.devices
         if not devices.classes:
             return named
-        classes = classes_for_gpus(devices.classes.values(), named)
+        classes = gpu_device_classes(devices.classes.values(), named)
         served = ((name, devices.class_for(name)) for name, _ in spec.shape.requests)
         return (*named, *(name for name, serving in served if serving and serving.name in classes))
 
@@ -333,7 +333,7 @@ class GpuCounts:
             largest = max(each.gpus for each in devices)
             gpus = gpus_of(devices) if request.count is None else request.count * largest
         else:
-            gpus = (request.count or 1) * CARD * bool(classes_for_gpus([serving], state.gpu_claims.named))
+            gpus = (request.count or 1) * CARD * bool(gpu_device_classes([serving], state.gpu_claims.named))
         if len(self._requested) >= _MOST_KEPT:
             self._requested.clear()
         self._requested[request, node] = gpus
@@ -345,7 +345,7 @@ class GpuCounts:
         if not objects.classes:
             return []
         if (found := self._devices.get(node)) is None:
-            classes = classes_for_gpus(objects.classes.values(), self._state.gpu_claims.named).values()
+            classes = gpu_device_classes(objects.classes.values(), self._state.gpu_claims.named).values()
             found = self._devices[node] = [
                 gpu_device(pool, device)
                 for pool in objects.pools.near(node)

@@ -4,7 +4,7 @@ import msgspec
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.state.read_objects import MOST_BYTES
+from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.workloads.kept.kept_objects import KeptMetadata
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
@@ -44,8 +44,8 @@ class _ReadStatus(_AnyRead):
 
 def check_read_object(kind: str, key: str, body: bytes) -> None:
     """Raise CorruptLog unless `body` has what all readers rely on. They check the other fields themselves."""
-    if len(body) > 2 * MOST_BYTES:  # pseudonyms can be longer than names
-        raise CorruptLog(f"{kind} {key}: Too long: must have at most {MOST_BYTES >> 9} KiB")
+    if len(body) > 2 * MAX_OBJECT_BYTES:  # pseudonyms can be longer than names
+        raise CorruptLog(f"{kind} {key}: Too long: must have at most {MAX_OBJECT_BYTES >> 9} KiB")
     form = {KUBE_EVENT.name: _ReadEvent, POD_STATUS.name: _ReadStatus}.get(kind, _AnyRead)
     try:
         found = msgspec.json.decode(body, type=form).metadata.key

@@ -57,7 +57,7 @@ def rebuilt_state(
         fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
     if saved.observed is not None and state.observed is not None:
         for upgraded in state.observed.version_change_events(saved.observed.version):
-            state.follow(upgraded)
+            state.set_observed_cluster(upgraded)
     _copy_numbers(saved, state)
     return copy_state(state)  # which derives the indexes again
 

@@ -24,8 +24,8 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.redaction import claims, gpu_shares
 from ganger.domain.redaction.pseudonyms import Pseudonyms
-from ganger.domain.state.gpu.minimum import INDEX_LABELS, OWN_LABELS, TASK_LABEL
-from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM
+from ganger.domain.state.gpu.minimum import INDEX_LABELS, POD_NAME_LABELS, TASK_LABEL
+from ganger.domain.state.stored_manifests import INFER_GANG, RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.domain.volumes.facts import volume_needs
 
 _Findings = TypeVar("_Findings", ev.GroupAttempted, ev.Advised)
@@ -49,12 +49,12 @@ _WELL_KNOWN = frozenset(
         *claims.WELL_KNOWN,
         *_DEVICE_LABELS,
         *INDEX_LABELS,
-        *OWN_LABELS,
+        *POD_NAME_LABELS,
         TASK_LABEL,
         INFER_GANG,
         RUN_SECONDS,
         PROTECTION,
-        SYSTEM,
+        SYSTEM_ANNOTATION,
         WRITTEN_IN,
         NOT_UNDERSTOOD,
         "kubernetes.io/arch",
@@ -471,7 +471,7 @@ class Redactor:
         return redacted
 
     def _value(self, key: str, value: Any) -> Any:
-        if not isinstance(value, str) or key in (RUN_SECONDS, SYSTEM):
+        if not isinstance(value, str) or key in (RUN_SECONDS, SYSTEM_ANNOTATION):
             return value
         if (key in claims.SWITCHES and value == "true") or (key == WRITTEN_IN and value in ALPHA_VERSIONS):
             return value

@@ -109,7 +109,7 @@ def _joins_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
     of the groups above it."""
     if added.group is None or added.node is None or not decision.attempt.entity.startswith(f"{COMPOSITE}/"):
         return False
-    root = state.root_of(added.group).root
+    root = state.chain_to_root(added.group).root
     return root is None or root.subject == decision.attempt.entity
 
 

@@ -109,7 +109,7 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         groups=frozenset(finding.group for finding in found.groups),
         nodes=frozenset(nodes),
         victims=frozenset(eviction.pod for eviction in evictions),
-        cause=state.queue.woken_at(entity),
+        cause=state.queue.wake_position(entity),
         domain_nodes=frozenset() if tree is None else frozenset(_domain_nodes(state, tree)),
         rules=pod_rules_apply(state, waiting),
         claims=state.has_claims(waiting),
@@ -383,7 +383,7 @@ def _group_findings(
     leaf = outcome.branch.is_leaf
     own_refusal = leaf and refused and outcome.refused_with is None
     yield GroupFinding(
-        created=state.members_of(group.key).created if leaf else len(outcome.branch.children),
+        created=state.members_of(group.key).created_count if leaf else len(outcome.branch.children),
         domain=outcome.domain,
         fitted=tuple(placed.pod.key for placed in outcome.placed) if own_refusal else (),
         group=group.subject,

@@ -47,7 +47,7 @@ def disagreement(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | No
     ganger binds no gang that it shares with another scheduler."""
     if state.schedules:
         first = members[0].spec.scheduler
-        for pod in (*members, *state.of_other_schedulers(tree.group), *bound_in_order(state, tree)):
+        for pod in (*members, *state.other_schedulers_pods(tree.group), *bound_in_order(state, tree)):
             if pod.spec.scheduler != first:
                 return Fault(Rule.SCHEDULER_NAME, texts.other_scheduler(pod.spec.scheduler, first))
     if tree.group.foreign or (tree.group.alpha is not None and tree.group.alpha.version == V1ALPHA1):

@@ -17,7 +17,7 @@ from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant
+from ganger.domain.state.unread_claims import evaluable_claimant
 
 
 def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
@@ -26,7 +26,7 @@ def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
     if state.has_claims(own):
         cycles = {plugin.name: plugin.begin(state.claims.cluster) for plugin in claim_plugins(usage.profile)}
         usage.claims = ClaimUsage(
-            usage.columns, cycles, cache(lambda key: judged_claimant(state, state.pods[key]))
+            usage.columns, cycles, cache(lambda key: evaluable_claimant(state, state.pods[key]))
         )
     return usage
 

@@ -15,13 +15,13 @@ from ganger.domain.state.state import State
 
 def pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
     """Whether one of `pods`, or some Pod on a node or nominated to one, has rules about other Pods."""
-    return state.has_terms or any(pod.spec.shape.peer is not None for pod in pods)
+    return state.has_affinity_terms or any(pod.spec.shape.peer is not None for pod in pods)
 
 
 def shape_now(state: State, pod: Pod, *, rules: bool) -> PodShape:
     """The shape of `pod`. If rules about other Pods apply, it has a `peer`, as these see the Pod now."""
     shape = state.shape_of(pod)
-    return replace(shape, peer=state.peer(pod)) if rules else shape
+    return replace(shape, peer=state.peer_of(pod)) if rules else shape
 
 
 def shaped(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
@@ -39,7 +39,7 @@ def shaped(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
 def _with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
     if not state.has_claims([pod]):
         return shape
-    served = {request.resource for request in state.served_by_devices(pod.spec)}
+    served = {request.resource for request in state.requests_served_by_devices(pod.spec)}
     counted = state.shape_of(pod)
     from_devices = tuple(sorted(served.union(counted.from_devices)))
     return replace(shape, claimant=pod.key, requests=counted.requests, from_devices=from_devices)

@@ -48,14 +48,14 @@ class KubeSchedulerRules(Policy):
         self.state = state
 
     def order(self, now: int) -> Order:
-        return Entity.order
+        return Entity.sort_key
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
         entity = self.state.queue.first_due(now)
         return None if entity is None else attempt(entity)
 
     def next_due(self, now: int, attempt: Attempt) -> int | None:
-        return self.state.queue.next_due()
+        return self.state.queue.next_due_time()
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         return branch_of(self.state, tree, members, lambda _, leaf: leaf)

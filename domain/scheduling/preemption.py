@@ -48,7 +48,7 @@ from ganger.domain.scheduling.victims import (
     unit_priority,
     violating,
 )
-from ganger.domain.state.claims.unsupported import unsupported_choice, unsupported_claim
+from ganger.domain.state.claims.unsupported import unsupported_choice_message, unsupported_claim_message
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -109,9 +109,9 @@ def _if_it_pays(
         for _, shape, row in nominated:
             if fits(usage, shape, row):
                 usage.assume(row, shape)
-        refusals = (unsupported_claim(state, pod) for pod, _, _ in nominated)
+        refusals = (unsupported_claim_message(state, pod) for pod, _, _ in nominated)
         chosen = () if usage.claims is None else usage.claims.events()
-        if refusal := next(filter(None, refusals), None) or unsupported_choice(chosen):
+        if refusal := next(filter(None, refusals), None) or unsupported_choice_message(chosen):
             return PreemptionResult(texts.preemption_in_vain(refusal))
     return policy.unless_paused(entity, found, now)
 

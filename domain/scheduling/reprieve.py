@@ -314,7 +314,7 @@ def find_victims(
 
 
 def _seen_by_rules(state: State, units: Iterable[DisruptionUnit], peers: PreemptorPods) -> set[str]:
-    return {unit.name for unit in units if any(peers.is_affected_by(state.peer(pod)) for pod in unit.pods)}
+    return {unit.name for unit in units if any(peers.is_affected_by(state.peer_of(pod)) for pod in unit.pods)}
 
 
 def reprieve_in_order(

@@ -10,7 +10,7 @@ from operator import attrgetter
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.times import LATEST
-from ganger.domain.state.budgets import DisruptionBudget, allowance
+from ganger.domain.state.budgets import DisruptionBudget, allowed_disruptions
 from ganger.domain.state.objects import POD_GROUP, TERMINAL_PHASES, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -100,7 +100,7 @@ def subject_of(state: State, unit: DisruptionUnit) -> str:
 
 def allowances(state: State) -> Allowances:
     """Each PodDisruptionBudget, with the number of disruptions that it still allows."""
-    return [(budget, allowance(budget, state.pods)) for budget in state.budgets.values()]
+    return [(budget, allowed_disruptions(budget, state.pods)) for budget in state.budgets.values()]
 
 
 def violating(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str, int]:
@@ -143,7 +143,7 @@ def _rank(state: State, group: str) -> _Rank | None:
 
     If an ancestor is missing, the highest group below the gap counts as the root.
     """
-    groups = state.root_of(group).groups
+    groups = state.chain_to_root(group).groups
     if not groups:
         return None
     whole = [above for above in groups if above.disrupted_whole]

@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 
 
 def backoff_us(count: int, pods: int, *, initial: int, longest: int) -> int:
-    """How long an entity with `pods` queued Pods backs off after `count` failures in a row.
+    """Return the backoff of an entity with `pods` queued Pods after `count` failures in a row.
 
     Doubles from `initial` up to `longest` × sqrt(pods), in whole microseconds.
     """
@@ -19,6 +19,6 @@ def backoff_us(count: int, pods: int, *, initial: int, longest: int) -> int:
     return min(initial << (count - 1), cap)
 
 
-def due_after(timestamp: int, backoff: int) -> int:
+def backoff_end_time(timestamp: int, backoff: int) -> int:
     """The first moment at which the backoff is over: the queue is looked at on whole seconds."""
     return ((timestamp + backoff) // SECOND + 1) * SECOND

@@ -13,7 +13,7 @@ from ganger.domain.kube.node_selectors import LabelSelector, label_selector_of, 
 from ganger.domain.state.objects import Pod
 
 
-class Observed(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class ObservedBudgetStatus(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The status of a budget. `disrupted` are names of Pods that it counts as disrupted already."""
 
     allowed: int
@@ -30,20 +30,20 @@ class DisruptionBudget(msgspec.Struct, frozen=True, gc=False, array_like=True):
     selector: LabelSelector
     min_available: int | str | None
     max_unavailable: int | str | None
-    observed: Observed | None
+    observed: ObservedBudgetStatus | None
 
     @property
     def namespace(self) -> str:
         return self.key.partition("/")[0]
 
     def protects(self, pod: Pod) -> bool:
-        """Whether evicting `pod` counts."""
+        """Whether evicting `pod` counts against this budget."""
         if not self.selector or pod.namespace != self.namespace:
             return False
         return selects(self.selector, dict(pod.labels))
 
 
-class Counted(NamedTuple):
+class BudgetCounts(NamedTuple):
     """The numbers in the status of a budget."""
 
     allowed: int
@@ -52,11 +52,13 @@ class Counted(NamedTuple):
     expected: int
 
 
-def budget_of(key: str, manifest: Mapping[str, Any]) -> DisruptionBudget:
+def parse_budget(key: str, manifest: Mapping[str, Any]) -> DisruptionBudget:
     spec, status = manifest.get("spec") or {}, manifest.get("status") or {}
     observed = None
     if "disruptionsAllowed" in status:
-        observed = Observed(status["disruptionsAllowed"], tuple(sorted(status.get("disruptedPods") or ())))
+        observed = ObservedBudgetStatus(
+            status["disruptionsAllowed"], tuple(sorted(status.get("disruptedPods") or ()))
+        )
     return DisruptionBudget(
         key=key,
         selector=label_selector_of(spec.get("selector")),
@@ -66,31 +68,35 @@ def budget_of(key: str, manifest: Mapping[str, Any]) -> DisruptionBudget:
     )
 
 
-def counted(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> Counted:
-    """What a disruption controller counts for `budget` among `pods`.
+def compute_budget_status(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> BudgetCounts:
+    """Compute the status of `budget` among `pods`, as the disruption controller would.
 
     Expected are the Pods that have not ended; healthy are those of them that run and are not being
     deleted. Percentages are rounded up.
     """
-    return counted_among(budget, [pod for pod in pods.values() if not pod.terminal and budget.protects(pod)])
+    return budget_status_among(
+        budget, [pod for pod in pods.values() if not pod.terminal and budget.protects(pod)]
+    )
 
 
-def counted_among(budget: DisruptionBudget, expected: Sequence[Pod]) -> Counted:
-    """The same for the Pods that `budget` is known to expect."""
+def budget_status_among(budget: DisruptionBudget, expected: Sequence[Pod]) -> BudgetCounts:
+    """Compute the status of `budget` from the Pods that it is known to expect."""
     healthy = sum(1 for pod in expected if pod.phase == "Running" and pod.deletion is None)
     if budget.max_unavailable is not None:
-        desired = max(0, len(expected) - _scaled(budget.max_unavailable, len(expected)))
+        desired = max(0, len(expected) - _resolve_int_or_percent(budget.max_unavailable, len(expected)))
     else:
-        desired = _scaled(0 if budget.min_available is None else budget.min_available, len(expected))
-    return Counted(max(0, healthy - desired) if expected else 0, healthy, desired, len(expected))
+        desired = _resolve_int_or_percent(
+            0 if budget.min_available is None else budget.min_available, len(expected)
+        )
+    return BudgetCounts(max(0, healthy - desired) if expected else 0, healthy, desired, len(expected))
 
 
-def allowance(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> int:
-    """How many more Pods may be disrupted: as observed, else as counted."""
-    return counted(budget, pods).allowed if budget.observed is None else budget.observed.allowed
+def allowed_disruptions(budget: DisruptionBudget, pods: Mapping[str, Pod]) -> int:
+    """Return how many more Pods may be disrupted: as observed, else as computed."""
+    return compute_budget_status(budget, pods).allowed if budget.observed is None else budget.observed.allowed
 
 
-def _scaled(amount: int | str, whole: int) -> int:
+def _resolve_int_or_percent(amount: int | str, whole: int) -> int:
     if isinstance(amount, int):
         return amount
     return -(-whole * int(amount.removesuffix("%")) // 100)

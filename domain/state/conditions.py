@@ -10,8 +10,8 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.messages import FITTED_PREFIX
 from ganger.domain.log.events import FILTER_FAILED, Advised, GroupAttempted
-from ganger.domain.state.group_forest import MOST_LEVELS, Chain, Flaw
-from ganger.domain.state.objects import POD_GROUP, Condition, Pod
+from ganger.domain.state.group_forest import MAX_TREE_LEVELS, Chain, Flaw
+from ganger.domain.state.objects import POD_GROUP, Pod, StatusCondition
 from ganger.domain.state.queue import OWN_PLUGIN, Entity
 from ganger.domain.state.state import State
 
@@ -19,28 +19,30 @@ UNSCHEDULABLE: Final = "Unschedulable"
 SCHEDULER_ERROR: Final = "SchedulerError"
 
 
-def pod_messages(findings: GroupAttempted | Advised) -> Iterator[tuple[tuple[str, ...], str, str]]:
-    """Keys of Pods, each time with the reason and the message of their condition. Skipped Pods get none."""
+def pod_condition_messages(findings: GroupAttempted | Advised) -> Iterator[tuple[tuple[str, ...], str, str]]:
+    """Yield groups of Pod keys with the reason and message of their condition. Skipped Pods get none."""
     prefix = "" if findings.outcome == "waitingOnPreemption" else FITTED_PREFIX
     for found in findings.groups:
-        yield found.untried, reason_of(found.status), found.text
+        yield found.untried, condition_reason(found.status), found.text
         yield found.fitted, UNSCHEDULABLE, prefix + found.message
     for shape in findings.shapes:
         yield shape.pods, SCHEDULER_ERROR if findings.fault == FILTER_FAILED else UNSCHEDULABLE, shape.message
 
 
-def was_refused(pod: Pod) -> bool:
+def was_binding_refused(pod: Pod) -> bool:
     """Whether the condition of `pod` is that of a binding which failed in a real cluster."""
     return bool(pod.refusals) and pod.condition is not None and pod.condition.reason == SCHEDULER_ERROR
 
 
-def write_failed_binding(state: State, pod: Pod, message: str, position: int, at: int) -> None:
+def set_failed_binding_condition(state: State, pod: Pod, message: str, position: int, at: int) -> None:
     pod.refusals += bool(state.schedules)
-    pod.condition, pod.revision = Condition("False", SCHEDULER_ERROR, message, at, pod.generation), position
+    pod.condition, pod.revision = (
+        StatusCondition("False", SCHEDULER_ERROR, message, at, pod.generation),
+        position,
+    )
 
 
-def reason_of(status: str) -> str:
-    """The reason of a condition for a group with this `status`."""
+def condition_reason(status: str) -> str:
     return SCHEDULER_ERROR if status == "Error" else UNSCHEDULABLE
 
 
@@ -52,46 +54,46 @@ def write_conditions(state: State, attempt: GroupAttempted, position: int) -> No
         if group is not None and not (group.condition is not None and group.condition.status == "True"):
             before = group.condition
             if found.status == "Success":
-                group.condition = Condition("True", "Scheduled", "", at)
+                group.condition = StatusCondition("True", "Scheduled", "", at)
             else:
-                group.condition = _condition(before, reason_of(found.status), found.message, at)
+                group.condition = _false_condition(before, condition_reason(found.status), found.message, at)
             if group.condition != before:
                 group.revision = position
-    for keys, reason, message in pod_messages(attempt):
-        made: dict[tuple[Condition | None, int], Condition] = {}
+    for keys, reason, message in pod_condition_messages(attempt):
+        cache: dict[tuple[StatusCondition | None, int], StatusCondition] = {}
         for key in keys:
             pod = state.pods.get(key)
             if pod is not None and pod.node is None:
                 was = pod.condition
-                after = made.get((was, pod.generation))
+                after = cache.get((was, pod.generation))
                 if after is None:
-                    after = _condition(was, reason, message, at, pod.generation)
-                    made[was, pod.generation] = after
+                    after = _false_condition(was, reason, message, at, pod.generation)
+                    cache[was, pod.generation] = after
                 if after != was:
-                    pod = state.pod_to_change(key)
+                    pod = state.writable_pod(key)
                     pod.condition, pod.revision = after, position
 
 
-def _condition(
-    before: Condition | None, reason: str, message: str, at: int, generation: int = 0
-) -> Condition:
-    """The condition that is False for `reason`; `before` if it says that already."""
+def _false_condition(
+    before: StatusCondition | None, reason: str, message: str, at: int, generation: int = 0
+) -> StatusCondition:
+    """Return a False condition with `reason` and `message`; `before` itself if nothing changes."""
     if before is None or before.status != "False":
-        return Condition("False", reason, message, at, generation)
+        return StatusCondition("False", reason, message, at, generation)
     if (before.reason, before.message) == (reason, message):
         return before
-    return Condition("False", reason, message, before.since, generation)
+    return StatusCondition("False", reason, message, before.since, generation)
 
 
 # Incomplete trees: the condition that their Pods get after some minutes (KEP-6012).
 #
 # It follows from the State and the time, so that no event is needed for it. A change that would end it stores
-# it first, since Kubernetes does not take it back (`reducer._keep_condition`). Where ganger schedules a real
-# cluster, the Pods have the condition at once: nothing else tells their owner why they wait.
+# it first, since Kubernetes does not take it back (`reducer._store_incomplete_condition`). Where ganger
+# schedules a real cluster, the Pods have the condition at once: nothing else shows their owner why they wait.
 
 
-def flaw_of(chain: Chain) -> str:
-    """Why `chain` does not lead to a root."""
+def describe_chain_flaw(chain: Chain) -> str:
+    """Describe why `chain` does not lead to a root group."""
     match chain.flaw:
         case Flaw.MISSING:
             assert chain.missing is not None
@@ -102,31 +104,34 @@ def flaw_of(chain: Chain) -> str:
             names = [group.name for group in chain.groups]
             return f"cycle detected in hierarchy: {' -> '.join([*names, str(chain.groups[-1].parent)])}"
         case _:
-            return f"hierarchy depth {len(chain.groups)} exceeds maximum tree depth {MOST_LEVELS}"
+            return f"hierarchy depth {len(chain.groups)} exceeds maximum tree depth {MAX_TREE_LEVELS}"
 
 
-def reports_incomplete(entity: Entity, now: int) -> bool:
-    """Whether the Pods of `entity` have the condition at `now`."""
-    return entity.reports_incomplete_us is not None and now >= entity.reports_incomplete_us
+def is_incomplete_condition_due(entity: Entity, now: int) -> bool:
+    """Whether the Pods of `entity` have the condition for an incomplete tree at `now`."""
+    return entity.incomplete_report_us is not None and now >= entity.incomplete_report_us
 
 
-def reported(state: State, entity: Entity, pod: Pod) -> Condition:
-    """The condition with which `pod` reports that the tree of its `entity` is incomplete."""
+def incomplete_tree_condition(state: State, entity: Entity, pod: Pod) -> StatusCondition:
     assert pod.group is not None
-    assert entity.reports_incomplete_us is not None
+    assert entity.incomplete_report_us is not None
     assert entity.gate is not None
-    began = pod.queued_us if state.schedules else max(entity.reports_incomplete_us, pod.queued_us)
-    text = entity.gate.text if entity.gate.plugin == OWN_PLUGIN else flaw_of(state.root_of(pod.group))
+    began = pod.queued_us if state.schedules else max(entity.incomplete_report_us, pod.queued_us)
+    text = (
+        entity.gate.text
+        if entity.gate.plugin == OWN_PLUGIN
+        else describe_chain_flaw(state.chain_to_root(pod.group))
+    )
     before = pod.condition
     same = before is not None and before.status == "False"
     since = before.since if before is not None and same else began
-    return Condition("False", "Unschedulable", text, since, pod.generation)
+    return StatusCondition("False", "Unschedulable", text, since, pod.generation)
 
 
-def as_of(state: State, pod: Pod, now: int) -> Pod:
-    """`pod` with the condition that it has at `now`: often `pod` itself."""
+def with_current_condition(state: State, pod: Pod, now: int) -> Pod:
+    """Return `pod` with the condition that it has at `now`: often `pod` itself."""
     entity = None if pod.group is None else state.entity_of(pod)
-    if entity is None or entity.reports_incomplete_us is None:
+    if entity is None or entity.incomplete_report_us is None:
         return pod
-    has_it = state.schedules or reports_incomplete(entity, now)
-    return replace(pod, condition=reported(state, entity, pod)) if has_it else pod
+    has_it = state.schedules or is_incomplete_condition_due(entity, now)
+    return replace(pod, condition=incomplete_tree_condition(state, entity, pod)) if has_it else pod

@@ -4,8 +4,8 @@ Jobs often differ only in their cpu or memory, so a long queue can have as many 
 few classes: the demands of a class are equal once cpu, memory and storage are rounded down to a power of two.
 Where that rounded demand cannot be met, no demand of the class can.
 
-    class ──▶ demand ──▶ part ──▶ line of entities
-    class ──▶ part ──▶ the head of each of those lines
+    class ──▶ demand ──▶ part ──▶ bucket of entities
+    class ──▶ part ──▶ the head of each of those buckets
 
 Within a part, the order of the queue is the order of age. With the heads, a part can be read in that order
 without a look at the demands that come later.
@@ -21,16 +21,16 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, at_rest
-from ganger.domain.state.refused import NAMESPACE, Demand, Line, SortKey
+from ganger.domain.state.refused import NAMESPACE, Demand, EntityQueue, SortKey
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 
 Head: TypeAlias = tuple[SortKey, str, Demand]
-"""The first entry of a line, and the demand of that line."""
+"""The first entry of a bucket, and the demand of that bucket."""
 
 
-class Part(NamedTuple):
-    """What sorts the entities of a class before their age does. Mostly, a namespace has one part."""
+class Partition(NamedTuple):
+    """The sort fields that rank the entities of a class before their age. Most namespaces have one."""
 
     namespace: str
     is_not_short: bool
@@ -38,12 +38,12 @@ class Part(NamedTuple):
 
 
 class DemandClass:
-    """The lines of the demands that have the same `rounded` demand. No line is empty."""
+    """The buckets of the demands that have the same `rounded` demand. No bucket is empty."""
 
     def __init__(self, rounded: Demand) -> None:
         self.rounded = rounded
-        self.lines: dict[Demand, dict[Part, Line]] = {}
-        self.heads: dict[Part, list[Head]] = {}
+        self.lines: dict[Demand, dict[Partition, EntityQueue]] = {}
+        self.heads: dict[Partition, list[Head]] = {}
 
     def copy(self) -> "DemandClass":
         other = DemandClass(self.rounded)
@@ -53,26 +53,29 @@ class DemandClass:
         return other
 
     @property
-    def least(self) -> Demand:
+    def least_demand(self) -> Demand:
         """A demand that asks for no more than any demand of the class."""
         return next(iter(self.lines)) if len(self.lines) == 1 else self.rounded
 
-    def names(self) -> Iterator[str]:
+    def entity_names(self) -> Iterator[str]:
         return (name for lines in self.lines.values() for line in lines.values() for _, name in line)
 
-    def in_order(
-        self, part: Part, takes: Callable[[Demand], bool], as_long_as: Callable[[str], bool] | None = None
+    def entities_in_order(
+        self,
+        part: Partition,
+        takes: Callable[[Demand], bool],
+        as_long_as: Callable[[str], bool] | None = None,
     ) -> Iterator[tuple[SortKey, str]]:
-        """The entities of `part` whose demand it `takes`. A demand is asked about when its head is next.
+        """Yield the entities of `part` in queue order, if `takes` accepts their demand (asked lazily).
 
         `as_long_as` gets the names of entities, and must be false for all after the first for which it is.
         """
         heads, reached = self.heads[part], 0
-        begun: list[tuple[tuple[SortKey, str], int, Line]] = []
+        begun: list[tuple[tuple[SortKey, str], int, EntityQueue]] = []
         while reached < len(heads) or begun:
             if begun and (reached == len(heads) or begun[0][0][0] < heads[reached][0]):
-                _, index, line = heappop(begun)
-                if as_long_as is not None and not as_long_as(line[index][1]):
+                _, index, bucket = heappop(begun)
+                if as_long_as is not None and not as_long_as(bucket[index][1]):
                     return
             else:
                 _, name, demand = heads[reached]
@@ -81,30 +84,30 @@ class DemandClass:
                     return
                 if not takes(demand):
                     continue
-                index, line = 0, self.lines[demand][part]
-            yield line[index]
-            if index + 1 < len(line):
-                heappush(begun, (line[index + 1], index + 1, line))
+                index, bucket = 0, self.lines[demand][part]
+            yield bucket[index]
+            if index + 1 < len(bucket):
+                heappush(begun, (bucket[index + 1], index + 1, bucket))
 
     def add(self, name: str, order: SortKey, demand: Demand) -> None:
-        part = _part_of(order)
-        line = self.lines.setdefault(demand, {}).setdefault(part, [])
-        line.insert(index := bisect_left(line, (order, name)), (order, name))
+        part = _partition_of(order)
+        bucket = self.lines.setdefault(demand, {}).setdefault(part, [])
+        bucket.insert(index := bisect_left(bucket, (order, name)), (order, name))
         if index == 0:
             heads = self.heads.setdefault(part, [])
-            if len(line) > 1:
-                del heads[bisect_left(heads, line[1])]
+            if len(bucket) > 1:
+                del heads[bisect_left(heads, bucket[1])]
             insort(heads, (order, name, demand))
 
     def remove(self, name: str, order: SortKey, demand: Demand) -> None:
-        part, lines = _part_of(order), self.lines[demand]
-        line, heads = lines[part], self.heads[part]
-        del line[index := bisect_left(line, (order, name))]
+        part, lines = _partition_of(order), self.lines[demand]
+        bucket, heads = lines[part], self.heads[part]
+        del bucket[index := bisect_left(bucket, (order, name))]
         if index == 0:
             del heads[bisect_left(heads, (order, name))]
-            if line:
-                insort(heads, (*line[0], demand))
-        if not line:
+            if bucket:
+                insort(heads, (*bucket[0], demand))
+        if not bucket:
             del lines[part]
         if not lines:
             del self.lines[demand]
@@ -129,7 +132,9 @@ class DemandClasses:
         return self.by_rounded[self._filed_under[name][0]] if name in self._filed_under else None
 
     def add(self, name: str, order: SortKey, demand: Demand) -> None:
-        rounded = demand._replace(counts=tuple((_rounded(shape), count) for shape, count in demand.counts))
+        rounded = demand._replace(
+            counts=tuple((_round_down_shape(shape), count) for shape, count in demand.counts)
+        )
         if (found := self.by_rounded.get(rounded)) is None:
             found = self.by_rounded[rounded] = DemandClass(rounded)
         found.add(name, order, demand)
@@ -144,12 +149,12 @@ class DemandClasses:
                 del self.by_rounded[rounded]
 
 
-def _part_of(order: SortKey) -> Part:
-    return Part(order[NAMESPACE], order[1], order[2])
+def _partition_of(order: SortKey) -> Partition:
+    return Partition(order[NAMESPACE], order[1], order[2])
 
 
 @lru_cache(maxsize=1024)
-def _rounded(shape: PodShape) -> PodShape:
+def _round_down_shape(shape: PodShape) -> PodShape:
     requests = tuple(
         (name, at_rest(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)
         for name, amount in shape.requests

@@ -9,10 +9,10 @@ from collections.abc import Iterable
 from typing import Final
 
 from ganger.domain.kube.messages import skipped
-from ganger.domain.state.conditions import flaw_of
-from ganger.domain.state.gpu.minimum import lacks_task, leaders_are_enough
+from ganger.domain.state.conditions import describe_chain_flaw
+from ganger.domain.state.gpu.minimum import followers_complete_minimum, is_below_task_minimum
 from ganger.domain.state.group_forest import Chain
-from ganger.domain.state.objects import POD_GROUP, Group, Pod, Waiting
+from ganger.domain.state.objects import POD_GROUP, EntityPendingPods, Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane, QueueGate
 from ganger.domain.state.state import State
 
@@ -30,71 +30,73 @@ BELOW_TASK_MINIMUM: Final = QueueGate(
 )
 
 
-def gate_of_group(state: State, root: Group | None, waiting: Waiting, oldest: Pod) -> QueueGate | None:
-    """The first gate that keeps the `waiting` Pods of one entity from being tried; None if there is no gate.
+def gate_of_group(
+    state: State, root: Group | None, waiting: EntityPendingPods, oldest: Pod
+) -> QueueGate | None:
+    """Return the first gate that blocks the `waiting` Pods of one entity; None if there is no gate.
 
     `root` is the group that the entity is named for, if that exists, and `oldest` the oldest of the Pods.
     """
     # 1. A Pod has scheduling gates.
     if waiting.gated:
         first = state.pods[next(iter(waiting.gated))]
-        return _scheduling_gates(first)
+        return _gate_for_scheduling_gates(first)
     # 2. The tree has no root: the Pods declare an invalid size, or a group is missing or badly nested.
     if root is None or root.parent is not None:
         assert oldest.group is not None
         if state.observed is not None and (
-            text := unreadable_minimum(map(state.pods.__getitem__, waiting.pending))
+            text := invalid_minimum_message(map(state.pods.__getitem__, waiting.pending))
         ):
             return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-        if state.schedules and (text := _unreadable_size(oldest)):
+        if state.schedules and (text := _invalid_size_message(oldest)):
             return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-        return _incomplete(state.root_of(oldest.group))
+        return _incomplete_tree_gate(state.chain_to_root(oldest.group))
     # 3. The gang requires a topology that ganger cannot honour.
-    if text := refused_topology(state, root):
+    if text := topology_refusal_message(state, root):
         return QueueGate(Lane.INCOMPLETE, OWN_PLUGIN, text)
-    if state.schedules and state.of_other_schedulers(root):
+    if state.schedules and state.other_schedulers_pods(root):
         return None  # no gate: the attempt fails, and reports that the Pods name different schedulers
     # 4. Too few Pods exist for a quorum.
-    if not state.forest.ready(root) and not leaders_are_enough(state, root):
-        return BELOW_MINIMUM if root.kind == POD_GROUP else _without_quorum(root)
-    if lacks_task(state, root):
+    if not state.forest.has_quorum(root) and not followers_complete_minimum(state, root):
+        return BELOW_MINIMUM if root.kind == POD_GROUP else _quorum_gate(root)
+    if is_below_task_minimum(state, root):
         return BELOW_TASK_MINIMUM
     # 5. All pending Pods are being deleted.
     if waiting.terminating == len(waiting.pending):
-        return _terminating(oldest)
+        return _terminating_gate(oldest)
     # 6. A Pod waits for a claim.
     gates = _claim_gates(state)
     return next((gates[key] for key in waiting.pending if key in gates), None) if gates else None
 
 
-def refused_topology(state: State, root: Group) -> str:
-    """Why a topology that is required in the tree of `root` cannot be honoured; empty if none is refused."""
+def topology_refusal_message(state: State, root: Group) -> str:
+    """Return why a topology that the tree of `root` requires cannot be honoured; empty if it can."""
     if state.observed is None:
         return ""
     leaves = (root,) if root.kind == POD_GROUP else state.forest.leaves(root.key)
     return next((each.refusal for each in leaves if each.refusal), "")
 
 
-def _without_quorum(root: Group) -> QueueGate:
+def _quorum_gate(root: Group) -> QueueGate:
     text = f'waiting for composite pod group "{root.name}" tree to meet quorum'
     return QueueGate(Lane.GATED, "GangScheduling", text)
 
 
-def _incomplete(chain: Chain) -> QueueGate:
+def _incomplete_tree_gate(chain: Chain) -> QueueGate:
     kind, _, key = (chain.missing or "").partition("/")
     if kind == POD_GROUP:
         text = f'waiting for pods\'s pod group "{key.partition("/")[2]}" to appear in scheduling queue'
     else:
-        text = flaw_of(chain)
+        text = describe_chain_flaw(chain)
     return QueueGate(Lane.INCOMPLETE, "GangScheduling", text)
 
 
 def gate_of_pod(state: State, pod: Pod) -> QueueGate | None:
-    """The first gate that keeps a Pod without a group from being tried; None if there is no gate."""
+    """Return the first gate that blocks a Pod without a group; None if there is no gate."""
     if pod.spec.gates:
-        return _scheduling_gates(pod)
+        return _gate_for_scheduling_gates(pod)
     if pod.deletion is not None:
-        return _terminating(pod)
+        return _terminating_gate(pod)
     return _claim_gates(state).get(pod.key)
 
 
@@ -106,34 +108,34 @@ def _claim_gates(state: State) -> dict[str, QueueGate]:
     return state.claims.gates if state.observed is None else {}
 
 
-def _scheduling_gates(pod: Pod) -> QueueGate:
+def _gate_for_scheduling_gates(pod: Pod) -> QueueGate:
     names = " ".join(pod.spec.gates)
     return QueueGate(Lane.GATED, "SchedulingGates", f"waiting for scheduling gates: [{names}]")
 
 
-def _terminating(pod: Pod) -> QueueGate:
+def _terminating_gate(pod: Pod) -> QueueGate:
     return QueueGate(Lane.GATED, OWN_PLUGIN, skipped(pod.key))
 
 
-def minimum_in(text: str) -> int | None:
-    """The minimum of a gang that `text` states; None unless it is a positive number of at most 9 digits."""
+def parse_gang_minimum(text: str) -> int | None:
+    """Return the number in `text`; None unless it is positive and has at most 9 digits."""
     return int(text) or None if re.fullmatch("[0-9]{1,9}", text) else None
 
 
-def unreadable_minimum(pods: Iterable[Pod]) -> str | None:
+def invalid_minimum_message(pods: Iterable[Pod]) -> str | None:
     """The error for the first of `pods` whose labels declare a gang with an invalid minimum, or None."""
     for pod in pods:
         labels = dict(pod.labels)
         if GANG_NAME not in labels:
             return None
         text = labels.get(GANG_MINIMUM)
-        if minimum_in(text or "") is None:
+        if parse_gang_minimum(text or "") is None:
             found = "Required value" if text is None else f'Invalid value: "{text}"'
             return f"pod {pod.name}: metadata.labels[{GANG_MINIMUM}]: {found}: {_MINIMUM_RULE}"
     return None
 
 
-def _unreadable_size(pod: Pod) -> str | None:
+def _invalid_size_message(pod: Pod) -> str | None:
     """The error for a `pod` of a LeaderWorkerSet whose group is missing; None for any other Pod.
 
     A valid size annotation would imply the group, so the annotation must be at fault.

@@ -4,12 +4,12 @@ A group belongs to the composite that it names as its parent. Nothing else makes
 created and deleted in any order (KEP-6012). So a tree can lack a group in its middle, or go round in a ring.
 
 A PodGroup is ready if it has minCount Pods, a composite if minGroupCount of its children are ready. To count
-the whole tree after each change of a Pod would be slow. So the forest keeps the set of ready groups, and for
+the whole tree after each change of a Pod would be slow. So the forest stores the set of ready groups, and for
 each composite the number of ready children. A change goes up the tree only as long as it makes a group ready
-or unready (`_rise`). Source: kube-scheduler 1.37, hierarchy tracker.
+or unready (`_propagate_readiness`). Source: kube-scheduler 1.37, hierarchy tracker.
 
-A composite in a ring does not count for its parent. Otherwise a ring that was ready once would keep itself
-ready, and readiness would depend on the order of events, which a snapshot does not have.
+A composite in a ring does not count for its parent. Otherwise a ring that was ready once would stay ready by
+itself, and readiness would depend on the order of events, which a snapshot does not have.
 """
 
 import enum
@@ -19,8 +19,8 @@ import msgspec
 
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members
 
-MOST_LEVELS = 32
-"""How far up a root is looked for, PodGroups included. Fewer levels are allowed, but the cycle says so."""
+MAX_TREE_LEVELS = 32
+"""The limit of the search for a root, PodGroups included. The cycle reports the lower allowed depth."""
 
 
 class Tree(msgspec.Struct, frozen=True):
@@ -34,27 +34,27 @@ class Tree(msgspec.Struct, frozen=True):
 
     @property
     def levels(self) -> int:
-        """How many levels it has, its own included."""
+        """The number of levels, this one included."""
         return 1 + max((child.levels for child in self.children), default=0)
 
     def groups(self) -> Iterator[Group]:
-        """The groups in it, parents first."""
+        """Yield the groups of the tree, parents first."""
         yield self.group
         for child in self.children:
             yield from child.groups()
 
     def has_minimum(self, members: Callable[[str], int]) -> bool:
-        """Whether it has its minimum if `members` gives the number of Pods for the key of each PodGroup."""
-        return self.toward_minimum(members) >= self.group.min_count
+        """Whether the tree has its minimum, if `members` gives the Pod count for each PodGroup's key."""
+        return self.count_toward_minimum(members) >= self.group.min_count
 
-    def toward_minimum(self, members: Callable[[str], int]) -> int:
-        """How many of these `members`, or of the groups right below, count toward its minimum."""
+    def count_toward_minimum(self, members: Callable[[str], int]) -> int:
+        """Count the `members` of a PodGroup, or the children of a composite that have their minimum."""
         if self.group.kind == POD_GROUP:
             return members(self.group.key)
         return sum(child.has_minimum(members) for child in self.children)
 
     def leaves(self) -> "Iterator[Tree]":
-        """The PodGroups in it, in order."""
+        """Yield the PodGroups of the tree, in order."""
         if self.group.kind == POD_GROUP:
             yield self
         for child in self.children:
@@ -62,7 +62,7 @@ class Tree(msgspec.Struct, frozen=True):
 
 
 class Flaw(enum.Enum):
-    """Why a chain of parents has no root."""
+    """The reason why a chain of parents has no root."""
 
     MISSING = enum.auto()
     """A group is named that does not exist."""
@@ -108,7 +108,7 @@ class Forest:
     def copy_for(
         self, groups: Mapping[str, Group], composites: Mapping[str, Group], members: Mapping[str, Members]
     ) -> "Forest":
-        """The same forest of copies of its groups and members."""
+        """Return a copy of the forest that refers to these copies of its groups and members."""
         other = Forest(groups, composites, members)
         other._below = {
             key: {
@@ -123,7 +123,7 @@ class Forest:
 
     # Looking up
 
-    def chain(self, kind: str, key: str) -> Chain:
+    def ancestor_chain(self, kind: str, key: str) -> Chain:
         """The group of `kind` and `key`, which need not exist, and those above it."""
         groups: dict[str, Group] = {}
         above: str | None = key
@@ -134,10 +134,10 @@ class Forest:
             if group.subject in groups:
                 return Chain(tuple(groups.values()), Flaw.RING)
             groups[group.subject] = group
-            kind, above = COMPOSITE, group.above
-        return Chain(tuple(groups.values()), Flaw.DEPTH if len(groups) > MOST_LEVELS else None)
+            kind, above = COMPOSITE, group.parent_key
+        return Chain(tuple(groups.values()), Flaw.DEPTH if len(groups) > MAX_TREE_LEVELS else None)
 
-    def is_alone(self, key: str) -> bool:
+    def has_no_parent(self, key: str) -> bool:
         """Whether the PodGroup `key` has no parent, or does not exist."""
         group = self._groups.get(key)
         return group is None or group.parent is None
@@ -149,16 +149,16 @@ class Forest:
         It is the subject of the root. If a group above is missing, it is the subject of that group, so that
         all Pods that wait for it are one entity. In a ring, or too deep down, it is the group's own subject.
         """
-        if kind == POD_GROUP and self.is_alone(key):
+        if kind == POD_GROUP and self.has_no_parent(key):
             return f"{POD_GROUP}/{key}"
-        chain = self.chain(kind, key)
+        chain = self.ancestor_chain(kind, key)
         if chain.missing is not None:
             return chain.missing
         return chain.groups[0 if chain.root is None else -1].subject
 
     def children(self, key: str) -> list[Group]:
         """The groups that name the composite `key` as their parent, in the order they are tried."""
-        return sorted(self._below.get(key, {}).values(), key=_child_order)
+        return sorted(self._below.get(key, {}).values(), key=_child_sort_key)
 
     def leaves(self, key: str) -> Iterator[Group]:
         """The PodGroups below the composite `key`, which need not exist."""
@@ -172,78 +172,76 @@ class Forest:
                     left.append(child.key)
 
     def tree(self, group: Group) -> Tree:
-        return self._tree(group, 1)
+        return self._build_subtree(group, 1)
 
-    def _tree(self, group: Group, level: int) -> Tree:
-        if group.kind == POD_GROUP or level > MOST_LEVELS:
+    def _build_subtree(self, group: Group, level: int) -> Tree:
+        if group.kind == POD_GROUP or level > MAX_TREE_LEVELS:
             return Tree(group)
-        return Tree(group, tuple(self._tree(child, level + 1) for child in self.children(group.key)))
+        return Tree(group, tuple(self._build_subtree(child, level + 1) for child in self.children(group.key)))
 
-    def ready(self, group: Group) -> bool:
-        """Whether `group` has its quorum."""
+    def has_quorum(self, group: Group) -> bool:
         if group.kind == POD_GROUP:
             members = self._members.get(group.key)
-            return (0 if members is None else members.created) >= group.min_count
-        return self.ready_below(group.key) >= group.min_count
+            return (0 if members is None else members.created_count) >= group.min_count
+        return self.count_ready_children(group.key) >= group.min_count
 
-    def ready_below(self, key: str) -> int:
-        """How many of the groups right below the composite `key` are ready."""
+    def count_ready_children(self, key: str) -> int:
         return self._ready_below.get(key, 0)
 
-    # Keeping up
+    # Updates
 
     def put(self, group: Group) -> None:
-        if group.above is not None:
-            self._below.setdefault(group.above, {})[group.subject] = group
+        if group.parent_key is not None:
+            self._below.setdefault(group.parent_key, {})[group.subject] = group
         ring = self._ring_of(group)
         self._in_ring.update(each.subject for each in ring)
         for each in ring or (group,):
-            self._rise(each)
+            self._propagate_readiness(each)
 
     def drop(self, group: Group) -> None:
-        if group.above is not None:
-            siblings = self._below[group.above]
+        if group.parent_key is not None:
+            siblings = self._below[group.parent_key]
             del siblings[group.subject]
             if not siblings:
-                del self._below[group.above]
+                del self._below[group.parent_key]
         if group.subject in self._ready:
             self._ready.remove(group.subject)
-            self._rise(self._count(group, -1))
+            self._propagate_readiness(self._add_to_ready_count(group, -1))
         member: Group | None = group
-        while member is not None and member.above is not None and member.subject in self._in_ring:
+        while member is not None and member.parent_key is not None and member.subject in self._in_ring:
             self._in_ring.remove(member.subject)
             if member is not group:
-                self._rise(member)
-            member = self._composites.get(member.above)
+                self._propagate_readiness(member)
+            member = self._composites.get(member.parent_key)
 
-    def count(self, key: str) -> None:
+    def refresh_readiness(self, key: str) -> None:
         """Bring the readiness up to date after a change of the Pods that name the PodGroup `key`."""
         group = self._groups.get(key)
         if group is not None and group.parent is not None:
-            self._rise(group)
+            self._propagate_readiness(group)
 
     def _ring_of(self, group: Group) -> tuple[Group, ...]:
         """Return the composites of the ring that `group` is in; empty if it is in no ring."""
         if group.kind == POD_GROUP or group.key not in self._below:
             return ()
-        groups = self.chain(COMPOSITE, group.key).groups
-        return groups if groups[-1].above == group.key else ()
+        groups = self.ancestor_chain(COMPOSITE, group.key).groups
+        return groups if groups[-1].parent_key == group.key else ()
 
-    def _rise(self, group: Group | None) -> None:
+    def _propagate_readiness(self, group: Group | None) -> None:
         """Bring the readiness of `group` up to date, and that of its parents as long as it changes."""
         while group is not None:
-            ready = group.subject not in self._in_ring and self.ready(group)
+            ready = group.subject not in self._in_ring and self.has_quorum(group)
             if ready == (group.subject in self._ready):
                 return
             if ready:
                 self._ready.add(group.subject)
             else:
                 self._ready.remove(group.subject)
-            group = self._count(group, 1 if ready else -1)
+            group = self._add_to_ready_count(group, 1 if ready else -1)
 
-    def _count(self, group: Group, step: int) -> Group | None:
+    def _add_to_ready_count(self, group: Group, step: int) -> Group | None:
         """Add `step` to the ready children of the parent of `group`; return the parent if it exists."""
-        above = group.above
+        above = group.parent_key
         if above is None:
             return None
         count = self._ready_below.pop(above, 0) + step
@@ -252,5 +250,5 @@ class Forest:
         return self._composites.get(above)
 
 
-def _child_order(group: Group) -> tuple[int, str, str]:
+def _child_sort_key(group: Group) -> tuple[int, str, str]:
     return (group.created_us, group.name, group.kind)

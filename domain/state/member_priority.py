@@ -6,7 +6,7 @@ from ganger.domain.state.objects import Group
 from ganger.domain.state.state import State
 
 
-def ranked_by_members(state: State, group: Group) -> Group:
+def with_member_priority(state: State, group: Group) -> Group:
     """`group` with the priority and the preemption policy that count for it."""
     if group.alpha is None or group.alpha.has_priority:
         return group
@@ -18,7 +18,7 @@ def ranked_by_members(state: State, group: Group) -> Group:
     return replace(group, priority=spec.priority, preemption_policy=spec.preemption_policy)
 
 
-def is_ranked_by_new_member(state: State, key: str) -> bool:
+def new_member_sets_priority(state: State, key: str) -> bool:
     """Whether the Pod that was just added to the PodGroup `key` gives it its priority."""
     group = state.groups.get(key)
-    return group is not None and group.alpha is not None and state.members_of(key).created == 1
+    return group is not None and group.alpha is not None and state.members_of(key).created_count == 1

@@ -39,7 +39,7 @@ POD_GROUP = "PodGroup"
 COMPOSITE = "CompositePodGroup"
 
 
-class Condition(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
+class StatusCondition(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
     """A condition as Kubernetes shows it; `since` is lastTransitionTime in microseconds.
 
     `generation` is its observedGeneration, 0 if it has none.
@@ -53,13 +53,13 @@ class Condition(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_ha
 
 
 @lru_cache(maxsize=1024)
-def scheduled_since(at: int) -> Condition:
+def scheduled_condition(at: int) -> StatusCondition:
     """The condition PodScheduled of a Pod that was bound at `at`; Pods that were bound together share it."""
-    return Condition("True", "", "", at)
+    return StatusCondition("True", "", "", at)
 
 
 class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
-    """What the scheduler reads of a Pod's spec and labels. Pods of one template share it.
+    """The parts of a Pod's spec and labels that the scheduler reads. Pods of one template share it.
 
     `peer` is what affinity rules of other Pods see of it; the shape has it only if the Pod has such rules
     itself. `gates` are the names of its scheduling gates, `grace` its terminationGracePeriodSeconds.
@@ -83,7 +83,7 @@ class SchedulingSpec(msgspec.Struct, frozen=True, gc=False, array_like=True, cac
 
 
 class PodStage(enum.IntEnum):
-    """The stages of a Pod. Source: kube-scheduler 1.37, which members count."""
+    """The states of a Pod for scheduling. Source: kube-scheduler 1.37, which members count."""
 
     PENDING = 0
     """Without a node, and ours to schedule."""
@@ -96,7 +96,7 @@ class PodStage(enum.IntEnum):
 
 
 class Rack(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A Pod asks for one domain of the node label `key` for its whole gang.
+    """A Pod's request for one domain of the node label `key`, for its whole gang.
 
     A preference can name its `topology`, an object of KAI, and then `key` can be an alias. A requirement can
     come with a preference for a `narrower` level.
@@ -119,7 +119,7 @@ class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_l
     deletion: Deletion | None = None
     held_back: bool = False
     run_us: int | None = None
-    disruption: Condition | None = None
+    disruption: StatusCondition | None = None
     deletion_observed: bool = False
     generated: Generated = ()
     assumed: int | None = None
@@ -131,16 +131,16 @@ class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_l
     owner: str | None = None
 
 
-_NO_EXCEPTIONS = RarePodFields()
-_ONLY_HELD_BACK = RarePodFields(held_back=True)
+_NO_RARE_FIELDS = RarePodFields()
+_ONLY_FINALIZERS = RarePodFields(held_back=True)
 """Shared too: each Pod of a Job has a finalizer."""
 
 
 @lru_cache(maxsize=1024)
-def _with_wait(exceptions: RarePodFields, wait: Wait | None) -> RarePodFields:
-    """The Pods of a gang share the result, and all Pods share it again once they have their nodes."""
+def _rare_fields_with_wait(exceptions: RarePodFields, wait: Wait | None) -> RarePodFields:
+    """Return `exceptions` with `wait`, as a record that a gang shares, and all Pods once they are bound."""
     made = replace(exceptions, wait=wait)
-    return next((each for each in (_NO_EXCEPTIONS, _ONLY_HELD_BACK) if each == made), made)
+    return next((each for each in (_NO_RARE_FIELDS, _ONLY_FINALIZERS) if each == made), made)
 
 
 _T = TypeVar("_T")
@@ -201,9 +201,9 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     started_us: int | None = None
     attempts: int = 0
     generation: int = 1
-    condition: Condition | None = None
+    condition: StatusCondition | None = None
     """PodScheduled."""
-    exceptions: RarePodFields = _NO_EXCEPTIONS
+    exceptions: RarePodFields = _NO_RARE_FIELDS
 
     @property
     def subject(self) -> str:
@@ -212,12 +212,12 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
     @property
     def labels(self) -> tuple[tuple[str, str], ...]:
-        """Sorted by key."""
+        """The labels, sorted by key."""
         return self.spec.peer.labels
 
     @property
     def bound_to(self) -> str | None:
-        """Its `spec.nodeName`: `node`, unless it is only assumed there."""
+        """The Pod's `spec.nodeName`: `node`, unless it is only assumed there."""
         return self.node if self.assumed is None else None
 
     @property
@@ -231,7 +231,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     """Whether the deletion was read from a manifest, not requested here."""
     run_us = _InRareFields[int | None]("run_us")
     """How long the simulated kubelet lets it run; None: until it is deleted."""
-    disruption = _InRareFields[Condition | None]("disruption")
+    disruption = _InRareFields[StatusCondition | None]("disruption")
     """The condition DisruptionTarget: the scheduler has evicted it."""
     generated = _InRareFields[Generated]("generated")
     """The claims that were made for it from templates."""
@@ -247,34 +247,33 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
 
     @property
     def wait(self) -> Wait | None:
-        """What a real cluster tells of its wait. It ends with a node, also if that binding then fails."""
+        """The wait that a real cluster reports. It ends with a node, also if that binding then fails."""
         return self.exceptions.wait
 
     @wait.setter
     def wait(self, wait: Wait | None) -> None:
         if wait is not self.exceptions.wait:
-            self.exceptions = _with_wait(self.exceptions, wait)
+            self.exceptions = _rare_fields_with_wait(self.exceptions, wait)
 
     @property
-    def held_back(self) -> bool:
-        """Whether it has finalizers, which must be removed before it can go."""
+    def has_finalizers(self) -> bool:
         return self.exceptions.held_back
 
-    @held_back.setter
-    def held_back(self, held_back: bool) -> None:
-        if held_back and self.exceptions is _NO_EXCEPTIONS:
-            self.exceptions = _ONLY_HELD_BACK
+    @has_finalizers.setter
+    def has_finalizers(self, held_back: bool) -> None:
+        if held_back and self.exceptions is _NO_RARE_FIELDS:
+            self.exceptions = _ONLY_FINALIZERS
         elif held_back is not self.exceptions.held_back:
             self.exceptions = replace(self.exceptions, held_back=held_back)
 
 
-def starting_or_ending(pods: Iterable[Pod]) -> list[str]:
+def starting_or_ending_keys(pods: Iterable[Pod]) -> list[str]:
     """The keys of the `pods` that have a node but do not run yet, are being deleted, or have a run time."""
     return [
         pod.key
         for pod in pods
         if (pod.phase == "Pending" and pod.node is not None)
-        or (pod.exceptions is not _NO_EXCEPTIONS and (pod.deletion is not None or pod.run_us is not None))
+        or (pod.exceptions is not _NO_RARE_FIELDS and (pod.deletion is not None or pod.run_us is not None))
     ]
 
 
@@ -321,11 +320,11 @@ class Vacancy(msgspec.Struct, frozen=True, gc=False, array_like=True):
     is_preempted: bool = False
     """Whether `pod` turned out to be a victim. Then its capacity is meant for the preemptor."""
     owner: str | None = None
-    """`wanted_pods.owner_of` of `pod`: the job that may make the whole gang again."""
+    """`wanted_pods.operator_job_of` of `pod`: the job that may make the whole gang again."""
 
 
 class Vacancies(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """What a gang lacks that has had Pods on nodes.
+    """The members that a gang lacks, once it has had Pods on nodes.
 
     `succeeded` counts, for each PodGroup, the members that have succeeded and that no Pod has replaced yet.
     Since `short_us`, these members and the members on nodes together have been fewer than its minimum.
@@ -358,11 +357,11 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     revision: int
     created_us: int
     deletion: Deletion | None = None
-    condition: Condition | None = None
+    condition: StatusCondition | None = None
     """PodGroupInitiallyScheduled, or CompositePodGroupInitiallyScheduled."""
     disrupted_whole: bool = False
     """Disruption mode `all`: its Pods are evicted together or not at all (KEP-5710)."""
-    disruption: Condition | None = None
+    disruption: StatusCondition | None = None
     """DisruptionTarget: the scheduler has evicted it as a whole."""
     kind: str = POD_GROUP
     foreign: bool = False
@@ -394,8 +393,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
         return f"{self.kind}/{self.key}"
 
     @property
-    def above(self) -> str | None:
-        """The key of the composite that it names as its parent."""
+    def parent_key(self) -> str | None:
         return None if self.parent is None else f"{self.namespace}/{self.parent}"
 
 
@@ -403,10 +401,10 @@ Keys: TypeAlias = dict[str, None] | MappingProxyType[str, None]
 """Keys of Pods, in order."""
 
 NO_PODS: Final[Keys] = MappingProxyType({})
-"""Shared by all groups without Pods of some stage."""
+"""Shared by all groups without Pods in some `PodStage`."""
 
 
-class Waiting(msgspec.Struct, gc=False):
+class EntityPendingPods(msgspec.Struct, gc=False):
     """The `pending` Pods of one entity, oldest first.
 
     Of these, `gated` have scheduling gates; `terminating` is the number of those that are being deleted.
@@ -418,12 +416,12 @@ class Waiting(msgspec.Struct, gc=False):
     terminating: int = 0
     gpus: int = 0
 
-    def own_keys(self) -> None:
-        """Copy the keys, which until now are those of the record that this one is a copy of."""
+    def unshare_keys(self) -> None:
+        """Copy the key sets, which this record shares with the record that it was copied from."""
         self.pending, self.gated = self.pending and self.pending.copy(), self.gated and self.gated.copy()
 
 
-class Members(Waiting, gc=False):
+class Members(EntityPendingPods, gc=False):
     """The Pods that name one group, whether the group exists or not.
 
     `bound` are on nodes and have not ended, `foreign` are pending for another scheduler.
@@ -432,57 +430,56 @@ class Members(Waiting, gc=False):
     bound: Keys = NO_PODS
     foreign: Keys = NO_PODS
 
-    def own_keys(self) -> None:
-        super().own_keys()
+    def unshare_keys(self) -> None:
+        super().unshare_keys()
         self.bound, self.foreign = self.bound and self.bound.copy(), self.foreign and self.foreign.copy()
 
     @property
-    def created(self) -> int:
-        """How many count toward minCount."""
+    def created_count(self) -> int:
+        """The number of members that count toward minCount: the pending and the bound ones."""
         return len(self.pending) + len(self.bound)
 
     @property
-    def first(self) -> str:
-        """The key of any member."""
+    def any_pod_key(self) -> str:
         return next(iter(self.pending or self.bound or self.foreign))
 
     def add(self, stage: PodStage, key: str) -> None:
         """Count a Pod that is BOUND or FOREIGN."""
         if stage is PodStage.BOUND:
-            self.bound = with_one(self.bound, key)
+            self.bound = with_key(self.bound, key)
         else:
-            self.foreign = with_one(self.foreign, key)
+            self.foreign = with_key(self.foreign, key)
 
     def remove(self, stage: PodStage, key: str) -> None:
         """Undo `add`."""
         if stage is PodStage.BOUND:
-            self.bound = without(self.bound, key)
+            self.bound = without_key(self.bound, key)
         else:
-            self.foreign = without(self.foreign, key)
+            self.foreign = without_key(self.foreign, key)
 
 
-def copies(records: dict[str, _T]) -> dict[str, _T]:
-    """`records`, which are Structs, with a shallow copy of each."""
+def copy_records(records: dict[str, _T]) -> dict[str, _T]:
+    """Return a dict with a shallow copy of each Struct in `records`."""
     return dict(zip(records, map(methodcaller("__copy__"), records.values()), strict=True))
 
 
-def with_one(keys: Keys, key: str) -> Keys:
-    """`keys` with `key` as the last. `keys` itself is changed, but for NO_PODS."""
+def with_key(keys: Keys, key: str) -> Keys:
+    """Append `key` to `keys`, in place except for NO_PODS, and return the result."""
     if isinstance(keys, dict):
         keys[key] = None
         return keys
     return {key: None}
 
 
-def without(keys: Keys, key: str) -> Keys:
-    """`keys` without `key`. `keys` itself is changed, but for NO_PODS."""
+def without_key(keys: Keys, key: str) -> Keys:
+    """Remove `key` from `keys`, in place except for NO_PODS, and return the result."""
     if isinstance(keys, dict):
         keys.pop(key, None)
     return keys or NO_PODS
 
 
 class NodeRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A Node. What scheduling reads of it is in the node table."""
+    """A Node. The fields that scheduling reads are in the node table."""
 
     key: str
     uid: str
@@ -493,7 +490,7 @@ class NodeRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Absence(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Since when Pods have been on a node that does not exist."""
+    """The position and time since which Pods have been on a node that does not exist."""
 
     position: int
     at: int
@@ -514,8 +511,8 @@ class StoredObject(msgspec.Struct, gc=False, array_like=True):
     observed: bytes = b""
     """The manifest as a real API server has shown it last, while that lacks a choice which `body` has."""
 
-    def current(self) -> dict[str, Any]:
-        """`body`, with its deletion."""
+    def current_manifest(self) -> dict[str, Any]:
+        """Return the decoded `body`, with the deletionTimestamp if the object is being deleted."""
         manifest: dict[str, Any] = msgspec.json.decode(self.body)
         if self.deletion is not None:
             manifest["metadata"].setdefault("deletionTimestamp", rfc3339(self.deletion.at))
@@ -523,7 +520,7 @@ class StoredObject(msgspec.Struct, gc=False, array_like=True):
 
 
 class PriorityClassFacts(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """What admission takes from a PriorityClass."""
+    """The fields of a PriorityClass that admission reads."""
 
     value: int
     global_default: bool

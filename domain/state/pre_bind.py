@@ -9,23 +9,23 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant
+from ganger.domain.state.unread_claims import evaluable_claimant
 
 BIND_TIMEOUT_US: Final = 600 * SECOND
 
 
 class NotReady(NamedTuple):
-    """What a Pod `waits_for`, or None if its binding has failed. `error` is the message of a failure."""
+    """The thing that a Pod `waits_for`; None if its binding has failed. `error` is the failure message."""
 
     waits_for: str | None
     error: str
 
 
-def not_ready(state: State, pod: Pod) -> NotReady | None:
-    """Why the assumed `pod` cannot be bound now; None if it can."""
+def binding_blocker(state: State, pod: Pod) -> NotReady | None:
+    """Return why the assumed `pod` cannot be bound now; None if it can."""
     if pod.node not in state.node_records:
         return NotReady(None, f'node "{pod.node}" not found')
-    claimant, node = judged_claimant(state, pod), state.nodes.facts(pod.node)
+    claimant, node = evaluable_claimant(state, pod), state.nodes.facts(pod.node)
     for plugin in claim_plugins(state.profile_for([pod])):
         running = f'running PreBind plugin "{plugin.name}"'
         try:
@@ -43,32 +43,31 @@ def assumed_pods(state: State) -> list[Pod]:
     return sorted((pod for pod in pods if pod.deletion is None), key=lambda pod: pod.arrival)
 
 
-def timeout_of(pod: Pod) -> int:
-    """When the assumed `pod` stops waiting."""
+def bind_deadline_of(pod: Pod) -> int:
     assert pod.assumed is not None
     return pod.assumed + BIND_TIMEOUT_US
 
 
-def next_timeout(state: State) -> int | None:
-    return min(map(timeout_of, assumed_pods(state)), default=None) if state.assumed else None
+def next_bind_deadline(state: State) -> int | None:
+    return min(map(bind_deadline_of, assumed_pods(state)), default=None) if state.assumed else None
 
 
 def binding_events(state: State, now: int) -> Iterator[BindingCompleted | BindingFailed | DevicesDeallocated]:
     """The events for all assumed Pods whose waiting is over at `now`."""
     failed = set()
     for pod in assumed_pods(state):
-        node, found = str(pod.node), not_ready(state, pod)
+        node, found = str(pod.node), binding_blocker(state, pod)
         if found is None:
             yield BindingCompleted(group=pod.group, node=node, pod=pod.key, uid=pod.uid)
-        elif found.waits_for is None or timeout_of(pod) <= now:
+        elif found.waits_for is None or bind_deadline_of(pod) <= now:
             failed.add(pod.uid)
             yield BindingFailed(group=pod.group, message=found.error, node=node, pod=pod.key, uid=pod.uid)
     if failed:
-        yield from _deallocations(state, failed)
+        yield from _deallocation_events(state, failed)
 
 
-def _deallocations(state: State, failed: set[str]) -> Iterator[DevicesDeallocated]:
-    """Free the claims that only the Pods with these uids use: a pending Pod keeps no device."""
+def _deallocation_events(state: State, failed: set[str]) -> Iterator[DevicesDeallocated]:
+    """Free the claims that only the Pods with these uids use: a pending Pod retains no device."""
     for key, claim in sorted(state.devices.claims.items()):
         consumers = {consumer.uid for consumer in claim.reserved_for}
         if claim.allocation is not None and consumers and consumers <= failed:

@@ -1,11 +1,11 @@
 """The scheduling queue: what is pending, in which queue state, and what is tried next.
 
 An entity is a single Pod, or the root of a group tree with all of its pending Pods. Its queue state, which
-the API calls its lane, is a function of its fields and the time (`Queue.lane`). So no event is needed for a
-backoff to end, and the queue can be shown for any past point in time.
+the API calls its lane, is a function of its fields and the time (`Queue.lane_of`). So no event is needed for
+a backoff to end, and the queue can be shown for any past point in time.
 
 That function alone would do to find the next entity: `_first_due_by_search` does so. But it looks at every
-entity, and most of them can only be tried after some change. `Queue` keeps indexes, so that neither a
+entity, and most of them can only be tried after some change. `Queue` has indexes, so that neither a
 decision nor an event costs anything for entities that it does not concern.
 
 Source: kube-scheduler 1.37, scheduling queue. A refused entity is retried only after a change that could
@@ -22,8 +22,8 @@ import msgspec
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.demand_classes import DemandClasses
-from ganger.domain.state.objects import copies
-from ganger.domain.state.refused import Demand, NamespaceLines, Refused, SortKey
+from ganger.domain.state.objects import copy_records
+from ganger.domain.state.refused import Demand, NamespaceQueues, RefusedEntities, SortKey
 
 INCOMPLETE_REPORT_US = 300 * SECOND
 """How long the Pods of an incomplete tree wait before their condition reports it. This is the longest time
@@ -47,7 +47,7 @@ class Lane(enum.StrEnum):
 
 
 class LastOutcome(enum.IntEnum):
-    """How the last attempt of an entity ended."""
+    """The result of the last attempt of an entity."""
 
     UNTRIED = 0
     """Not tried yet, or scheduled with members left over: due at once."""
@@ -58,7 +58,7 @@ class LastOutcome(enum.IntEnum):
 
 
 class QueueGate(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """Why an entity may not be tried yet (PreEnqueue). `text` is the message, as kube-scheduler logs it."""
+    """The reason why an entity may not be tried yet (PreEnqueue). `text` is kube-scheduler's message."""
 
     lane: Lane
     plugin: str
@@ -86,12 +86,12 @@ class ChangeKind(enum.IntEnum):
     """A filter has failed with an error. After any change, an attempt may not reach that node or device."""
 
 
-class Asks(NamedTuple):
-    """What a refused entity asks for: nodes for `pods` Pods, which have the distinct `shapes`.
+class RefusedRequest(NamedTuple):
+    """The request of a refused entity: nodes for `pods` Pods, which have the distinct `shapes`.
 
     `keys` are the node labels of the topology constraints below its root. The groups there choose their
     topology domains one after the other, by the total usage of each domain. So any Pod in a domain can change
-    the result. Only the policy `gpu` and `repeat_refusal` keep the `demand`.
+    the result. Only the policy `gpu` and `repeat_refusal` store the `demand`.
     """
 
     shapes: tuple[PodShape, ...]
@@ -101,7 +101,7 @@ class Asks(NamedTuple):
 
 
 class WakeCondition(NamedTuple):
-    """What the hints need to know of an entity, except its number of Pods. Many entities have the same."""
+    """The facts of an entity that the hints read, except its Pod count. Many entities share them."""
 
     change_kind: ChangeKind
     shapes: tuple[PodShape, ...]
@@ -123,7 +123,7 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
     - `changed`: the last event about its own Pods and groups.
     - `woken`: the first event about other objects since the last attempt that could help it.
     - `findings`: a digest of what its last attempt found. `findings_at`: the attempt that logged it in full.
-    - `gate`: what keeps it from being tried, or None.
+    - `gate`: what blocks its attempts, or None.
     - `incomplete_us`: since when its Pods have had no root group; None if they have a root.
     - `is_short`: some of its Pods are on nodes, but fewer than its minimum. It goes first in its priority.
       Only set where ganger schedules a real cluster, or under the policy `gpu`.
@@ -169,8 +169,8 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         return self.name.split("/", 2)[1]
 
     @property
-    def reports_incomplete_us(self) -> int | None:
-        """When the condition of its Pods says that their tree is incomplete; None if it is complete."""
+    def incomplete_report_us(self) -> int | None:
+        """The time from which its Pods report an incomplete tree; None if the tree is complete."""
         if self.incomplete_us is None or self.gate is None or self.gate.lane is not Lane.INCOMPLETE:
             return None
         return self.incomplete_us + INCOMPLETE_REPORT_US
@@ -180,14 +180,14 @@ class Entity(msgspec.Struct, kw_only=True, gc=False, array_like=True):
         """Whether its last attempt found that it does not fit, or not yet."""
         return self.verdict in (LastOutcome.REJECTED, LastOutcome.WAITING)
 
-    def order(self) -> SortKey:
+    def sort_key(self) -> SortKey:
         """The sort key in the active lane."""
         _, namespace, name = self.name.split("/", 2)
         rank = -self.priority, not self.is_short, -1 if self.is_first_in_namespace else self.gpus
         return (*rank, self.timestamp, self.arrival, namespace, name, self.uid)
 
 
-_NO_ASKS = Asks((), 0)
+_NO_REQUEST = RefusedRequest((), 0)
 _SPARE_ENTRIES = 32
 """Outdated entries that a heap may have, however few entities there are."""
 
@@ -234,7 +234,7 @@ class Queue:
         """The same for refused single Pods, which are tried earlier if nothing else is due."""
         self._incomplete: list[tuple[int, int, str]] = []
         """A heap of incomplete trees, which are gated, by the time at which their Pods report that."""
-        self._asks: dict[str, Asks] = {}
+        self._asks: dict[str, RefusedRequest] = {}
         """What each entity asked for in its last attempt."""
         self._waiting_for_change: list[dict[WakeCondition, dict[int, dict[str, None]]]] = [
             {} for _ in ChangeKind
@@ -244,23 +244,23 @@ class Queue:
         """The wake condition and the number of Pods of each entity in `_waiting_for_change`."""
         self.by_clock = False
         self.by_demand = False
-        self.refused = Refused()
-        self.ungated = NamespaceLines()
+        self.refused = RefusedEntities()
+        self.ungated = NamespaceQueues()
         """Under the policy `gpu`, all entities that may be tried, whatever their demand."""
         self.classes = DemandClasses()
         """Those of them that only wait for capacity for a demand."""
-        self.without_demand = NamespaceLines()
+        self.without_demand = NamespaceQueues()
         """The others, such as new entities. An entity that is set aside is in neither of the two."""
 
     def configure(self, *, by_clock: bool, by_demand: bool) -> None:
         self.by_clock, self.by_demand = by_clock, by_demand
         if not by_demand:
-            self.refused, self.ungated = Refused(), NamespaceLines()
-            self.classes, self.without_demand = DemandClasses(), NamespaceLines()
+            self.refused, self.ungated = RefusedEntities(), NamespaceQueues()
+            self.classes, self.without_demand = DemandClasses(), NamespaceQueues()
 
     def copy(self) -> "Queue":
         other = Queue()
-        other.entities, other.last_changes = copies(self.entities), self.last_changes.copy()
+        other.entities, other.last_changes = copy_records(self.entities), self.last_changes.copy()
         other._versions, other.newest_version = self._versions.copy(), self.newest_version
         other._untried, other._ready = self._untried.copy(), self._ready.copy()
         other._by_due_time, other._backoff_pods = self._by_due_time.copy(), self._backoff_pods.copy()
@@ -278,34 +278,34 @@ class Queue:
         other.without_demand = self.without_demand.copy()
         return other
 
-    def lane(self, entity: Entity, now: int) -> Lane:
+    def lane_of(self, entity: Entity, now: int) -> Lane:
         if entity.gate is not None:
             return entity.gate.lane
         if entity.verdict is LastOutcome.UNTRIED:
             return Lane.ACTIVE
-        awake = self.awake(entity)
+        awake = self.is_woken(entity)
         if now < entity.due_us and (awake or not entity.is_pod):
             return Lane.BACKOFF
         return Lane.ACTIVE if awake else Lane.UNSCHEDULABLE
 
-    def awake(self, entity: Entity) -> bool:
+    def is_woken(self, entity: Entity) -> bool:
         """Whether a change since its last attempt could help `entity`.
 
         If retries go by the clock, only a refused single Pod needs such a change.
         """
         if self.by_clock and not (entity.is_pod and entity.rejected):
             return True
-        return self.woken_at(entity) > entity.snapshot
+        return self.wake_position(entity) > entity.snapshot
 
-    def woken_at(self, entity: Entity) -> int:
+    def wake_position(self, entity: Entity) -> int:
         """The position of the last change that could help `entity`."""
         return max(entity.changed, entity.woken)
 
-    def last_asks(self, entity: Entity) -> Asks:
-        """What `entity` asked for in its last attempt."""
+    def last_request(self, entity: Entity) -> RefusedRequest:
+        """Return the request of `entity` in its last attempt."""
         return self._asks[entity.name]
 
-    def put(self, entity: Entity, asks: Asks | None = None) -> None:
+    def put(self, entity: Entity, asks: RefusedRequest | None = None) -> None:
         """Put `entity` into the index that fits its fields. Call this whenever a field has changed.
 
         `asks` is what it asked for in an attempt that has just ended.
@@ -318,12 +318,12 @@ class Queue:
             self._stop_waiting(name)
         if asks is not None:
             self._asks[name] = asks
-        # 2. The policy `gpu` keeps its own lines. An unchanged refused entity waits only there.
+        # 2. The policy `gpu` has its own queues. An unchanged refused entity waits only there.
         if self.by_demand:
-            self._remove_from_lines(name)
+            self._remove_from_gpu_indexes(name)
             if entity.gate is None:
-                waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.awake(entity)
-                order, demand = entity.order(), self._asks[name].demand if waits_for_capacity else None
+                waits_for_capacity = entity.verdict is LastOutcome.REJECTED and not self.is_woken(entity)
+                order, demand = entity.sort_key(), self._asks[name].demand if waits_for_capacity else None
                 self.ungated.add(name, order)
                 if demand is None:
                     self.without_demand.add(name, order)
@@ -335,16 +335,16 @@ class Queue:
                     return
         # 3. A gated entity is not tried. Only the time at which it reports an incomplete tree is indexed.
         if entity.gate is not None:
-            if (reports_incomplete := entity.reports_incomplete_us) is not None:
+            if (reports_incomplete := entity.incomplete_report_us) is not None:
                 self._push(self._incomplete, (reports_incomplete, version, name))
             return
         # 4. Any other entity is due at once, or after its backoff, or it waits for a change.
         if entity.verdict is LastOutcome.UNTRIED:
             self._untried[name] = version
-        elif self.awake(entity):
+        elif self.is_woken(entity):
             self._push_to_backoff(entity)
         elif entity.wakes_on is not ChangeKind.OWN:
-            shapes, pods, keys, _ = self._asks.get(name, _NO_ASKS)
+            shapes, pods, keys, _ = self._asks.get(name, _NO_REQUEST)
             wake_condition = WakeCondition(entity.wakes_on, shapes, keys)
             by_size = self._waiting_for_change[entity.wakes_on].setdefault(wake_condition, {})
             by_size.setdefault(pods, {})[name] = None
@@ -360,7 +360,7 @@ class Queue:
         """A number that grows with each `put` of the entity; 0 if there is no such entity."""
         return self._versions.get(name, 0)
 
-    def changed_since(self, version: int) -> Iterator[str]:
+    def names_changed_since(self, version: int) -> Iterator[str]:
         """The names of the entities with a later version than `version`, the newest first."""
         for name, own in reversed(self._versions.items()):
             if own <= version:
@@ -374,9 +374,9 @@ class Queue:
             self._untried.pop(name, None)
             self._stop_waiting(name)
             self._asks.pop(name, None)
-            self._remove_from_lines(name)
+            self._remove_from_gpu_indexes(name)
 
-    def _remove_from_lines(self, name: str) -> None:
+    def _remove_from_gpu_indexes(self, name: str) -> None:
         for lines in (self.refused, self.ungated, self.classes, self.without_demand):
             lines.discard(name)
 
@@ -388,7 +388,7 @@ class Queue:
         """The position of the last change of `kind` or of a rarer kind; 0 if there was none."""
         return max(self.last_changes[1 : kind + 1], default=0)
 
-    def change_kind(self, kind: ChangeKind, position: int) -> None:
+    def record_and_wake(self, kind: ChangeKind, position: int) -> None:
         """Record a change of `kind` at `position` and wake every entity that waits for this kind."""
         self.note(kind, position)
         for wake_condition in self.wake_conditions(kind):
@@ -444,7 +444,7 @@ class Queue:
     def _push_to_backoff(self, entity: Entity) -> None:
         """Index an entity that is tried once its backoff is over."""
         heap = self._backoff_pods if entity.is_pod and entity.rejected else self._by_due_time
-        self._push(heap, (entity.due_us, entity.order(), self._versions[entity.name], entity.name))
+        self._push(heap, (entity.due_us, entity.sort_key(), self._versions[entity.name], entity.name))
 
     def _push(self, heap: list[Entry], entry: Entry) -> None:
         """Add `entry` to `heap`, after dropping the outdated entries if they are the larger part."""
@@ -459,35 +459,34 @@ class Queue:
     def first_due(self, now: int) -> Entity | None:
         """The entity to try at `now`: the head of the active lane; if that is empty, the single
         Pod that is first in backoff (kube-scheduler's SchedulerPopFromBackoffQ)."""
-        self._sort_untried()
+        self._move_untried_to_ready()
         # 1. Entities whose backoff has ended become ready.
         for heap in (self._by_due_time, self._backoff_pods):
-            while (entry := self._head(heap)) is not None and entry[0] <= now:
+            while (entry := self._peek_current(heap)) is not None and entry[0] <= now:
                 heapq.heappop(heap)
                 heapq.heappush(self._ready, (entry[1], entry[2], entry[3]))
         # 2. The first ready entity is next.
-        if (ready := self._head(self._ready)) is not None:
+        if (ready := self._peek_current(self._ready)) is not None:
             entity = self.entities[ready[-1]]
-            if self.lane(entity, now) is Lane.ACTIVE:
+            if self.lane_of(entity, now) is Lane.ACTIVE:
                 return entity
             return self._first_due_by_search(now)  # `now` is earlier than in a call before
         # 3. No entity is ready, so a single Pod may leave its backoff early.
-        in_backoff = self._head(self._backoff_pods)
+        in_backoff = self._peek_current(self._backoff_pods)
         return None if in_backoff is None else self.entities[in_backoff[-1]]
 
     @property
-    def several_due(self) -> bool:
+    def has_several_due(self) -> bool:
         """Whether more than one entity may be due at the time that `first_due` was last asked about."""
-        self._sort_untried()
+        self._move_untried_to_ready()
         return len(self._ready) + len(self._backoff_pods) > 1 or bool(self.refused.lines)
 
-    def _sort_untried(self) -> None:
-        """Move `_untried` to `_ready`."""
+    def _move_untried_to_ready(self) -> None:
         for name, version in self._untried.items():
-            self._push(self._ready, (self.entities[name].order(), version, name))
+            self._push(self._ready, (self.entities[name].sort_key(), version, name))
         self._untried.clear()
 
-    def _head(self, heap: list[Entry]) -> Entry | None:
+    def _peek_current(self, heap: list[Entry]) -> Entry | None:
         """The first current entry, after dropping the outdated entries before it."""
         while heap:
             entry = heap[0]
@@ -498,38 +497,38 @@ class Queue:
 
     def _first_due_by_search(self, now: int) -> Entity | None:
         """`first_due` without the indexes. It is right for any `now`."""
-        active = [entity for entity in self.entities.values() if self.lane(entity, now) is Lane.ACTIVE]
+        active = [entity for entity in self.entities.values() if self.lane_of(entity, now) is Lane.ACTIVE]
         if active:
-            return min(active, key=Entity.order)
+            return min(active, key=Entity.sort_key)
         early = [
             entity
             for entity in self.entities.values()
-            if entity.is_pod and entity.rejected and self.lane(entity, now) is Lane.BACKOFF
+            if entity.is_pod and entity.rejected and self.lane_of(entity, now) is Lane.BACKOFF
         ]
-        return min(early, key=lambda entity: (entity.due_us, entity.order()), default=None)
+        return min(early, key=lambda entity: (entity.due_us, entity.sort_key()), default=None)
 
-    def next_due(self) -> int | None:
+    def next_due_time(self) -> int | None:
         """The earliest time at which an entity can be tried, unless an event comes first.
 
         It is 0 if an entity can be tried at once, and None if all entities wait for a change.
         """
-        self._sort_untried()
-        if self._head(self._ready) is not None or self._head(self._backoff_pods) is not None:
+        self._move_untried_to_ready()
+        if self._peek_current(self._ready) is not None or self._peek_current(self._backoff_pods) is not None:
             return 0
-        entry = self._head(self._by_due_time)
+        entry = self._peek_current(self._by_due_time)
         return None if entry is None else entry[0]
 
     def next_incomplete_report(self, now: int) -> int | None:
         """The earliest time after `now` at which a condition says that a tree is incomplete."""
-        while (entry := self._head(self._incomplete)) is not None and entry[0] <= now:
+        while (entry := self._peek_current(self._incomplete)) is not None and entry[0] <= now:
             heapq.heappop(self._incomplete)
         return None if entry is None else entry[0]
 
-    def in_order(
-        self, now: int, order: Callable[[Entity], tuple[Any, ...]] = Entity.order
+    def entities_by_lane(
+        self, now: int, order: Callable[[Entity], tuple[Any, ...]] = Entity.sort_key
     ) -> Iterator[tuple[Lane, Entity]]:
         """Every entity with its lane, sorted by lane, then by the `order` in which they are tried."""
-        lanes = {name: self.lane(entity, now) for name, entity in self.entities.items()}
+        lanes = {name: self.lane_of(entity, now) for name, entity in self.entities.items()}
         rank = {lane: number for number, lane in enumerate(Lane)}
 
         def sort_key(entity: Entity) -> tuple[int, int, tuple[Any, ...]]:

@@ -2,7 +2,7 @@
 
 A refused entity waits until an attempt could have another result. Its WakeCondition says what it waits for:
 the shapes of its Pods, and a kind of change. For each change of a node, or of a Pod on a node, the reducer
-calls a function of this module, which wakes the entities that the change could help. Three rules keep it
+calls a function of this module, which wakes the entities that the change could help. Three rules prevent it
 from waking all entities:
 
 - **Only eligible nodes count.** A node is eligible for a shape if a Pod of that shape could run there when
@@ -38,7 +38,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.state.objects import Pod, SchedulingSpec
-from ganger.domain.state.queue import Asks, ChangeKind, Entity, WakeCondition
+from ganger.domain.state.queue import ChangeKind, Entity, RefusedRequest, WakeCondition
 from ganger.domain.state.state import State
 
 _CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
@@ -46,7 +46,9 @@ _CLAIM_KINDS = (PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name, RESOURCE_CLAI
 # What a refused entity waits for
 
 
-def change_that_helps(state: State, entity: Entity, pods: Sequence[Pod], asks: Asks) -> ChangeKind:
+def helpful_change_kind(
+    state: State, entity: Entity, pods: Sequence[Pod], asks: RefusedRequest
+) -> ChangeKind:
     """The kind of change that could help `pods`, which were refused as `entity`.
 
     The cheapest answer is FREED, since most events free nothing. It is right if the Pods are alike for every
@@ -54,40 +56,39 @@ def change_that_helps(state: State, entity: Entity, pods: Sequence[Pod], asks: A
     """
     if state.has_claims(pods):
         return ChangeKind.CLAIM
-    if any(shape.peer is not None for shape in asks.shapes) or is_constrained(state, entity):
+    if any(shape.peer is not None for shape in asks.shapes) or has_topology_constraint(state, entity):
         # Any Pod, any node and the labels of nodes can count for rules about other Pods and for domains.
         return ChangeKind.RULE
     if not state.node_records:
         return ChangeKind.MOVE  # no filter has refused it yet: any node that is added can help
-    if not state.has_terms and not state.config.added_plugins:
+    if not state.has_affinity_terms and not state.config.added_plugins:
         return ChangeKind.FREED if len(asks.shapes) == 1 else ChangeKind.MOVE
-    if entity.is_pod and state.has_terms:
+    if entity.is_pod and state.has_affinity_terms:
         # A binding can help. Preempting the bound Pod evicts its whole unit, and another Pod of that unit
-        # may be what keeps this Pod off a node.
+        # may be what bars this Pod from a node.
         return ChangeKind.MOVE
     are_alike = len(asks.shapes) == 1 and len({pod.spec.peer for pod in pods}) <= 1
     return ChangeKind.FREED if are_alike else ChangeKind.MOVE
 
 
-def is_constrained(state: State, entity: Entity) -> bool:
-    """Whether some group of the tree has a topology constraint."""
+def has_topology_constraint(state: State, entity: Entity) -> bool:
     return not entity.is_pod and any(group.topology_key for group in state.tree_of(entity).groups())
 
 
 # Pods on nodes
 
 
-def pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
+def on_pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Wake the entities that could gain because a Pod has left `node`, or has lost its nomination there."""
     queue = state.queue
-    if spec.peer.terms is not None:  # its anti-affinity may have kept Pods off other nodes, too
-        queue.change_kind(ChangeKind.FREED, position)
+    if spec.peer.terms is not None:  # its anti-affinity may have barred Pods from other nodes, too
+        queue.record_and_wake(ChangeKind.FREED, position)
         return
     queue.note(ChangeKind.FREED, position)
     if not queue.any_waits_for_change:
         return
     # 1. Wake the entities that are nominated to the node, and all that need volumes or devices.
-    nominated_node_changed(state, node, position)
+    wake_nominated_to(state, node, position)
     for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):  # its claims may be free on all nodes now
         queue.wake(wake_condition, position)
     if node not in state.nodes:
@@ -95,13 +96,13 @@ def pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) ->
     facts = state.nodes.facts(node)
     # 2. Wake the entities with more Pods than fitted on the node before. A freed host port helps any number.
     freed = {PODS: 1, **{resource: int(amount) for resource, amount in spec.shape.requests}}
-    before = _free_before(state, facts, freed)
+    before = _free_amounts_before(state, facts, freed)
     for wake_condition in queue.wake_conditions():
         beyond = None
         for shape in wake_condition.shapes:
-            if _is_eligible(state, facts, shape):
+            if _is_node_eligible(state, facts, shape):
                 ports = ports_conflict(spec.shape.host_ports, shape.host_ports)
-                beyond = _wider_hint(beyond, 0 if ports else _had_capacity_for(shape, before))
+                beyond = _wider_hint(beyond, 0 if ports else _count_fitting_pods(shape, before))
         # 3. Some entities also depend on scores, or on rules about the Pod that has left.
         if wake_condition.change_kind is not ChangeKind.FREED:
             beyond = _wider_hint(beyond, _hint_for_pod(state, wake_condition, facts, spec.peer))
@@ -109,11 +110,11 @@ def pod_removed(state: State, node: str, spec: SchedulingSpec, position: int) ->
             queue.wake(wake_condition, position, beyond=beyond)
 
 
-def pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
+def on_pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> None:
     """Wake the entities that could gain because a Pod is on `node` now, or is nominated to it."""
     queue = state.queue
     if spec.peer.terms is not None:
-        queue.change_kind(ChangeKind.MOVE, position)
+        queue.record_and_wake(ChangeKind.MOVE, position)
         return
     queue.note(ChangeKind.MOVE, position)
     if not queue.any_waits_for_change or node not in state.nodes:
@@ -126,25 +127,25 @@ def pod_placed(state: State, node: str, spec: SchedulingSpec, position: int) -> 
             queue.wake(wake_condition, position, beyond=beyond)
 
 
-def pod_changed(
+def on_pod_changed(
     state: State, node: str, before: SchedulingSpec, after: SchedulingSpec, position: int
 ) -> None:
     """Wake the entities that could gain because the spec of a Pod on `node` has changed."""
     if before.priority != after.priority or before.peer.terms != after.peer.terms:
-        state.queue.change_kind(ChangeKind.FREED, position)
+        state.queue.record_and_wake(ChangeKind.FREED, position)
     elif _usage_of(before.shape) != _usage_of(after.shape):
-        pod_removed(state, node, before, position)
-        pod_placed(state, node, after, position)
+        on_pod_removed(state, node, before, position)
+        on_pod_placed(state, node, after, position)
     elif before.peer != after.peer:
         _wake_for_rules(state, (before.peer, after.peer), position)
 
 
-def pod_deletion_began(state: State, spec: SchedulingSpec, position: int) -> None:
-    """The deletion of a Pod on a node began. Only spread constraints stop counting it now."""
+def on_pod_deletion_began(state: State, spec: SchedulingSpec, position: int) -> None:
+    """Wake the entities whose spread constraints stop counting a Pod once its deletion begins."""
     _wake_for_rules(state, (spec.peer,), position)
 
 
-def nominated_node_changed(state: State, node: str, position: int) -> None:
+def wake_nominated_to(state: State, node: str, position: int) -> None:
     """Wake the entities that are nominated to `node`: their preemption may be over, or have failed."""
     for key in state.nominated:
         pod = state.pods[key]
@@ -152,8 +153,8 @@ def nominated_node_changed(state: State, node: str, position: int) -> None:
             state.queue.wake_entity(entity.name, position)
 
 
-def unit_gained_pod(state: State, pod: Pod, position: int) -> None:
-    """`pod` is on a node now: wake the groups that are nominated to a node where its unit has other Pods.
+def on_unit_gained_pod(state: State, pod: Pod, position: int) -> None:
+    """Wake the groups nominated to a node where the disruption unit of the newly placed `pod` has Pods.
 
     A unit in disruption mode `all` is evicted as a whole. If a user deleted the Pod that a group waits for,
     kube-scheduler sees no ongoing preemption. So it tries the group again by the clock, and evicts the Pods
@@ -161,7 +162,7 @@ def unit_gained_pod(state: State, pod: Pod, position: int) -> None:
     """
     if pod.group is None or not state.nominated:
         return
-    whole = [group for group in state.root_of(pod.group).groups if group.disrupted_whole]
+    whole = [group for group in state.chain_to_root(pod.group).groups if group.disrupted_whole]
     if not whole:
         return
     nodes = {other.node for other in state.bound_below(whole[-1].kind, whole[-1].key)}
@@ -187,8 +188,8 @@ def _wake_for_rules(state: State, peers: tuple[Peer, ...], position: int) -> Non
 # Volumes and devices
 
 
-def claim_object_changed(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
-    """An object of `kind` was added, changed or deleted. The reducer itself wakes the Pods that name it.
+def on_claim_object_changed(state: State, kind: str, position: int, *, was_in_use: bool) -> None:
+    """Wake entities after a change of a volume or device object. The reducer wakes the Pods that name it.
 
     A claim can help a single Pod that does not name it only if the claim `was_in_use`: it may have released a
     volume or devices. A claim that takes them can still help a group, whose first members may then go to
@@ -196,9 +197,9 @@ def claim_object_changed(state: State, kind: str, position: int, *, was_in_use: 
     """
     queue = state.queue
     if kind == DEVICE_CLASS.name:  # it may serve an extended resource of Pods without claims
-        queue.change_kind(ChangeKind.FREED, position)
+        queue.record_and_wake(ChangeKind.FREED, position)
     elif was_in_use or kind not in _CLAIM_KINDS:
-        queue.change_kind(ChangeKind.CLAIM, position)
+        queue.record_and_wake(ChangeKind.CLAIM, position)
     else:
         queue.note(ChangeKind.CLAIM, position)
         for wake_condition in queue.wake_conditions(ChangeKind.CLAIM):
@@ -207,8 +208,8 @@ def claim_object_changed(state: State, kind: str, position: int, *, was_in_use: 
             )
 
 
-def use_of_claim(state: State, kind: str, key: str) -> object:
-    """What the claim `key` keeps from other Pods, to compare before and after a change; None if nothing."""
+def claim_allocation(state: State, kind: str, key: str) -> object:
+    """Return what the claim `key` takes from other Pods, to compare across a change; None if nothing."""
     if kind == RESOURCE_CLAIM.name and key in state.devices.claims:
         return state.devices.claims[key].allocation
     if kind == PERSISTENT_VOLUME_CLAIM.name and (key in state.claims.cluster.users or state.nominated):
@@ -219,44 +220,46 @@ def use_of_claim(state: State, kind: str, key: str) -> object:
 # Nodes
 
 
-def node_added(state: State, node: str, position: int) -> None:
+def on_node_added(state: State, node: str, position: int) -> None:
     if state.nodes.pods_on_nodes.terms_on(node):
-        state.queue.change_kind(ChangeKind.MOVE, position)
-    _node_changed(state, None, state.nodes.facts(node), position)
+        state.queue.record_and_wake(ChangeKind.MOVE, position)
+    _wake_for_node(state, None, state.nodes.facts(node), position)
 
 
-def node_changed(state: State, before: NodeFacts, position: int) -> None:
-    """A node was updated; its facts were `before`, and may be the same."""
+def on_node_changed(state: State, before: NodeFacts, position: int) -> None:
+    """Wake the entities that an update of a node could help. Its facts were `before`, and may be equal."""
     after = state.nodes.facts(before.name)
     if after == before:
         return
     if after.labels != before.labels and state.nodes.pods_on_nodes.terms_on(before.name):
         # Anti-affinity of Pods there now applies to another domain.
-        state.queue.change_kind(ChangeKind.FREED, position)
-    _node_changed(state, before, after, position)
+        state.queue.record_and_wake(ChangeKind.FREED, position)
+    _wake_for_node(state, before, after, position)
 
 
-def node_deleted(state: State, node: str, position: int) -> None:
-    nominated_node_changed(state, node, position)
+def on_node_deleted(state: State, node: str, position: int) -> None:
+    wake_nominated_to(state, node, position)
     # Anti-affinity of Pods there does not apply to its domain any more.
     had_terms = state.nodes.pods_on_nodes.terms_on(node)
-    state.queue.change_kind(ChangeKind.FREED if had_terms else ChangeKind.MOVE, position)
+    state.queue.record_and_wake(ChangeKind.FREED if had_terms else ChangeKind.MOVE, position)
 
 
-def _node_changed(state: State, before: NodeFacts | None, after: NodeFacts, position: int) -> None:
+def _wake_for_node(state: State, before: NodeFacts | None, after: NodeFacts, position: int) -> None:
     queue = state.queue
     queue.note(ChangeKind.FREED, position)
-    nominated_node_changed(state, after.name, position)
+    wake_nominated_to(state, after.name, position)
     # An eligible node can help even without more capacity. New labels may put it into another topology
     # domain, or a plugin of another package may accept it now. Such plugins are not asked, since a log is
     # read without them.
     helps_if_eligible = bool(state.config.added_plugins) or (
-        before is not None and before.labels != after.labels and state.has_terms
+        before is not None and before.labels != after.labels and state.has_affinity_terms
     )
     for wake_condition in queue.wake_conditions():
-        shapes = [shape for shape in wake_condition.shapes if _is_eligible(state, after, shape)]
+        shapes = [shape for shape in wake_condition.shapes if _is_node_eligible(state, after, shape)]
         if wake_condition.change_kind is ChangeKind.FREED:
-            helps = any(helps_if_eligible or _has_improved(state, shape, before, after) for shape in shapes)
+            helps = any(
+                helps_if_eligible or _has_node_improved(state, shape, before, after) for shape in shapes
+            )
         elif wake_condition.change_kind is ChangeKind.MOVE:
             # The score of an image depends on how many of all nodes have it.
             changes_images = before is None or before.images != after.images
@@ -267,7 +270,7 @@ def _node_changed(state: State, before: NodeFacts | None, after: NodeFacts, posi
             queue.wake(wake_condition, position)
 
 
-def _is_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
+def _is_node_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
     """Whether a Pod of `shape` could be on `node` if the node were empty, by one of the profiles."""
     return _eligibility_check()(node, shape, state.config.all_disabled_filters)
 
@@ -280,12 +283,12 @@ def _eligibility_check() -> Callable[[NodeFacts, PodShape, Container[str]], bool
 
 
 def _is_eligible_for_any(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:
-    return node is not None and any(_is_eligible(state, node, shape) for shape in wake_condition.shapes)
+    return node is not None and any(_is_node_eligible(state, node, shape) for shape in wake_condition.shapes)
 
 
-def _has_improved(state: State, shape: PodShape, before: NodeFacts | None, after: NodeFacts) -> bool:
+def _has_node_improved(state: State, shape: PodShape, before: NodeFacts | None, after: NodeFacts) -> bool:
     """Whether a node that is eligible for `shape` is newly so, or has more of a resource that it requests."""
-    if before is None or not _is_eligible(state, before, shape):
+    if before is None or not _is_node_eligible(state, before, shape):
         return True
     return any(
         int(after.allocatable.get(resource, 0)) > int(before.allocatable.get(resource, 0))
@@ -296,7 +299,7 @@ def _has_improved(state: State, shape: PodShape, before: NodeFacts | None, after
 # What was free on a node
 
 
-def _free_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> dict[str, int]:
+def _free_amounts_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> dict[str, int]:
     """The free amount of each resource in `freed`, before those amounts were freed on the node.
 
     It is negative if the node was overcommitted. Pods that are nominated to the node count as using it.
@@ -312,8 +315,8 @@ def _free_before(state: State, facts: NodeFacts, freed: Mapping[str, int]) -> di
     }
 
 
-def _had_capacity_for(shape: PodShape, free: Mapping[str, int]) -> int:
-    """How many Pods of `shape` would fit into `free`. Resources that `free` does not name set no limit."""
+def _count_fitting_pods(shape: PodShape, free: Mapping[str, int]) -> int:
+    """Count the Pods of `shape` that fit into `free`. Resources that it does not name set no limit."""
     return pods_that_fit((free[name], int(n)) for name, n in ((PODS, 1), *shape.requests) if name in free)
 
 
@@ -348,31 +351,31 @@ def _hint_for_pod(state: State, wake_condition: WakeCondition, facts: NodeFacts,
     ):
         return None
     # With affinity rules around, a single Pod may preempt the new Pod, and so a unit that blocks it.
-    return 0 if state.has_terms else 1
+    return 0 if state.has_affinity_terms else 1
 
 
 def _hint_for_rules(state: State, wake_condition: WakeCondition, peer: Peer) -> int | None:
     """The hint from the rules that match `peer`. Preferences do not matter to a single Pod."""
     beyond = None
     for shape in wake_condition.shapes:
-        if _requires(state, shape, peer):
+        if _hard_rule_matches(state, shape, peer):
             return 0
-        if _prefers(state, shape, peer):
+        if _preference_matches(state, shape, peer):
             beyond = 1
     return beyond
 
 
-def _requires(state: State, shape: PodShape, peer: Peer) -> bool:
+def _hard_rule_matches(state: State, shape: PodShape, peer: Peer) -> bool:
     """Whether a rule that `shape` must follow is about Pods like `peer`."""
     own = shape.peer
     if own is None:
         return False
     namespaces = state.nodes.pods_on_nodes.namespaces
     terms = () if own.terms is None else (*own.terms.affinity, *own.terms.anti_affinity)
-    return any(near(term, peer, namespaces) for term in terms) or _spreads(shape, peer, hard=True)
+    return any(near(term, peer, namespaces) for term in terms) or _spread_rule_matches(shape, peer, hard=True)
 
 
-def _prefers(state: State, shape: PodShape, peer: Peer) -> bool:
+def _preference_matches(state: State, shape: PodShape, peer: Peer) -> bool:
     """Whether a preference of `shape` is about Pods like `peer`."""
     own = shape.peer
     if own is None:
@@ -380,10 +383,10 @@ def _prefers(state: State, shape: PodShape, peer: Peer) -> bool:
     namespaces = state.nodes.pods_on_nodes.namespaces
     preferences = () if own.terms is None else own.terms.preferred
     is_near = any(near(preference.term, peer, namespaces) for preference in preferences)
-    return is_near or _spreads(shape, peer, hard=False)
+    return is_near or _spread_rule_matches(shape, peer, hard=False)
 
 
-def _spreads(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
+def _spread_rule_matches(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
     """Whether spread constraints of `shape` count Pods like `peer`, at least until their deletion begins."""
     assert shape.peer is not None
     stays = replace(peer, leaving=False)

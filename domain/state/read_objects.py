@@ -10,12 +10,12 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 
-MOST_BYTES: Final = 256 << 10
-"""Of what the log keeps of one object."""
+MAX_OBJECT_BYTES: Final = 256 << 10
+"""The limit on what the log stores of one object."""
 
 
 class ReadObject(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """What the log keeps of an object, as JSON. Copies of a State share it.
+    """An object as the log stores it, in JSON. Copies of a State share it.
 
     `arrival` is the position of the event that first had it, and `revision` that of the last one.
     """
@@ -40,10 +40,10 @@ ReadObjects: TypeAlias = dict[str, dict[str, ReadObject]]
 def put_object(objects: ReadObjects, seen: ObjectObserved, position: int) -> ReadObject | None:
     """Add or replace an object, and return what it replaces. With another uid it is a new one."""
     of_kind = objects.setdefault(seen.kind, {})
-    known = of_kind.get(seen.key)
-    arrival = known.arrival if known is not None and known.uid == seen.uid else position
+    previous = of_kind.get(seen.key)
+    arrival = previous.arrival if previous is not None and previous.uid == seen.uid else position
     of_kind[seen.key] = ReadObject(seen.key, seen.uid, arrival, position, bytes(seen.object))
-    return known
+    return previous
 
 
 def drop_object(objects: ReadObjects, gone: ObjectGone) -> ReadObject:

@@ -1,21 +1,22 @@
 """The reducer: how each event changes the State.
 
-A State holds objects (Pods, groups, nodes) and what is derived from them: the members of each group, what
+A State contains objects (Pods, groups, nodes) and what is derived from them: the members of each group, what
 is in use on each node, the queue. To derive all of that again after each event would cost more, the larger
 the cluster is. So each function here changes only what its event concerns, and leaves the State as if all of
 it had been derived again.
 
 This works because every change of a Pod takes the same steps, in this order:
 
-1. `_keep_condition`: store the condition "incomplete tree" if the Pod has it. It follows from the State and
-   the time, so it is stored only when a change is about to end it.
+1. `_store_incomplete_condition`: store the condition "incomplete tree" if the Pod has it. It follows from the
+   State and the time, so it is stored only when a change is about to end it.
 2. `State.remove_pod`, then the new fields, then `State.add_pod`. What the first takes out of the counts is
    exactly what `add_pod` once put in, since no field changes while the Pod is counted.
 3. Queueing hints: wake the *other* entities of the queue that this change could help.
 4. `update_entity`: file the Pod's *own* entity in the queue again, or drop it if nothing of it is pending.
 
 The most frequent events take shortcuts, which leave out the steps that cannot change anything: a report of a
-node (`_pod_observed`) and a binding (`State.bind`, `member_left`). Tests compare them with the long way.
+node (`_apply_status_report`) and a binding (`State.bind`, `on_member_bound`). Tests compare them with the
+long way.
 
 Nothing is decided here. An event says what was decided, and the reducer records what follows from that by
 rule. It reads no clock: `at` is the time of the event. An event that cannot have happened raises CorruptLog;
@@ -39,34 +40,38 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import ExtendedClaim
 from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
-from ganger.domain.state.claims.claim_changes import changed_by, keep_choice
-from ganger.domain.state.conditions import reported, reports_incomplete, write_failed_binding
+from ganger.domain.state.claims.claim_changes import manifest_after_change, preserve_choice
+from ganger.domain.state.conditions import (
+    incomplete_tree_condition,
+    is_incomplete_condition_due,
+    set_failed_binding_condition,
+)
 from ganger.domain.state.gpu import fold as gpu
-from ganger.domain.state.member_priority import is_ranked_by_new_member, ranked_by_members
+from ganger.domain.state.member_priority import new_member_sets_priority, with_member_priority
 from ganger.domain.state.objects import (
     DISRUPTION_TARGET,
     POD_GROUP,
     POD_SCHEDULED,
     TERMINAL_PHASES,
     Absence,
-    Condition,
     Group,
     NodeRecord,
     Pod,
     PodStage,
+    StatusCondition,
     StoredObject,
-    scheduled_since,
+    scheduled_condition,
 )
 from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.read_objects import drop_object, put_object
 from ganger.domain.state.requeueing import (
-    ask_hints,
-    end_of_backoff,
+    entity_backoff_end,
     is_running,
-    member_left,
     node_used_by,
-    recheck_nominated,
+    on_member_bound,
     record_attempt,
+    retry_nominated_to,
+    run_queueing_hints,
     update_entity,
     update_group_entity,
 )
@@ -75,29 +80,29 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     Metadata,
     ObservedStatus,
-    moment,
-    owning_pod_in,
-    rack_in,
+    owner_pod_uid,
+    parse_time_or,
     read_budget,
     read_group,
     read_metadata,
-    read_namespace,
+    read_namespace_labels,
     read_node,
     read_pod,
     read_priority_class,
     read_status,
-    run_time,
-    service_in,
+    service_subject_in,
+    simulated_run_us,
+    topology_request_in,
 )
 
 
 def apply(state: State, event: ev.Event) -> State:
-    """The State after `event`; `state` itself stays as it is."""
+    """Return a new State with `event` applied; `state` itself is not changed."""
     return fold(copy_state(state), (event,))
 
 
 def fold(state: State, events: Iterable[ev.Event]) -> State:
-    """`state` itself, changed by `events` in order. Raises CorruptLog, with the position."""
+    """Apply `events` to `state` in place, and return it. Raise CorruptLog, with the position."""
     for event in events:
         if event.position != state.position + 1:
             raise CorruptLog(f"follows position {state.position}", position=event.position)
@@ -121,19 +126,19 @@ def fold(state: State, events: Iterable[ev.Event]) -> State:
     return state
 
 
-def as_observed_only(state: State) -> State:
-    """A fork of the State of a real cluster in which ganger decides nothing, so that all Pods are queued."""
+def fork_as_observed_only(state: State) -> State:
+    """Return a fork of a real cluster's State in which ganger decides nothing, so all Pods are queued."""
     assert state.observed is not None
     other = state.fork(share_pods=False)
     for observed in state.observed.scheduler_change_events(()):
-        _hand_over(other, observed, state.position, state.at)
+        _change_scheduling_scope(other, observed, state.position, state.at)
     return other
 
 
 # Pods
 
 
-def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None:
+def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None:
     if added.key in state.pods:
         raise CorruptLog(f"Pod {added.key} exists already")
     manifest = read_pod(added.object)
@@ -142,77 +147,77 @@ def _pod_added(state: State, added: ev.PodAdded, position: int, at: int) -> None
         key=added.key,
         kept_uid=kept_uid(metadata.uid),
         spec=state.specs.read(manifest),
-        group=state.name_of_group(added.group),
-        node=state.name_of_node(added.node),
+        group=state.intern_group_key(added.group),
+        node=state.intern_node_name(added.node),
         phase=intern(status.phase),
         arrival=position,
         manifest=position,
         revision=position,
-        created_us=moment(metadata.creation_timestamp, at),
+        created_us=parse_time_or(metadata.creation_timestamp, at),
         queued_us=at,
         generation=metadata.generation,
     )
     if metadata.deletion_timestamp is not None:
-        pod.deletion, pod.deletion_observed = _deletion_in(metadata, at), True
+        pod.deletion, pod.deletion_observed = _parse_deletion(metadata, at), True
     if metadata.finalizers:
-        pod.held_back = True
+        pod.has_finalizers = True
     if added.wait is not None:
         pod.wait = added.wait
     if metadata.annotations is not None:
-        pod.run_us, pod.rack = run_time(metadata), rack_in(metadata)
+        pod.run_us, pod.rack = simulated_run_us(metadata), topology_request_in(metadata)
     if len(metadata.owner_references) > len(b"[]"):
-        pod.service, pod.owner = service_in(metadata), owning_pod_in(metadata)
+        pod.service, pod.owner = service_subject_in(metadata), owner_pod_uid(metadata)
     if status.resource_claim_statuses:
-        pod.generated = status.generated
+        pod.generated = status.generated_claims
     if status.nominated_node_name is not None:
         pod.nominated = status.nominated_node_name
     if status.start_time is not None:
-        pod.started_us = moment(status.start_time, at)
+        pod.started_us = parse_time_or(status.start_time, at)
     if pod.node is not None:
-        pod.condition = scheduled_since(at)
+        pod.condition = scheduled_condition(at)
     elif pod.spec.gates:
-        pod.condition = Condition("False", "SchedulingGated", GATED_MESSAGE, at)
+        pod.condition = StatusCondition("False", "SchedulingGated", GATED_MESSAGE, at)
         if pod.group is not None:  # it gates the other members, which then stop reporting a missing group
-            _, others = state.queued_with(pod.group)
-            _keep_conditions(state, others.pending, position, at)
+            _, others = state.entity_name_and_pending(pod.group)
+            _store_incomplete_conditions(state, others.pending, position, at)
     state.pods[pod.key] = pod
     state.add_pod(pod)
-    if pod.group is not None and is_ranked_by_new_member(state, pod.group):
+    if pod.group is not None and new_member_sets_priority(state, pod.group):
         _put_group(state, state.groups[pod.group], position, at)
-    _mark_absence(state, pod.node, position, at)
+    _update_absent_nodes(state, pod.node, position, at)
     if (node := node_used_by(state, pod)) is not None:
-        hints.pod_placed(state, node, pod.spec, position)
-        recheck_nominated(state, node, position, by=pod)
+        hints.on_pod_placed(state, node, pod.spec, position)
+        retry_nominated_to(state, node, position, by=pod)
     if is_running(pod):
-        hints.unit_gained_pod(state, pod, position)
+        hints.on_unit_gained_pod(state, pod, position)
     if pod.node is None or pod.group is not None:
         update_entity(state, pod, position, at)
 
 
-def _pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
-    pod = _the_pod(state, updated.key, None)
+def _apply_pod_updated(state: State, updated: ev.PodUpdated, position: int, at: int) -> None:
+    pod = _require_pod(state, updated.key, None)
     pod.revision = position
     if updated.spared:
-        _pod_spared(state, pod, position)
+        _undo_eviction(state, pod, position)
     elif updated.wait is None:
-        _pod_changed(state, pod, updated, position, at)
+        _apply_pod_change(state, pod, updated, position, at)
     elif pod.node is None:  # else it was assumed meanwhile, which has ended its wait
         pod.wait = updated.wait
         update_entity(state, pod, position, at)
 
 
-def _pod_changed(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> None:
+def _apply_pod_change(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> None:
     if state.observed is not None and updated.group != pod.group:
-        _change_group(state, pod, updated.group, position, at)
+        _move_pod_to_group(state, pod, updated.group, position, at)
     if _is_status_report(updated, pod) and updated.status is not UNSET:
-        _pod_observed(state, pod, read_status(updated.status), position, at)
+        _apply_status_report(state, pod, read_status(updated.status), position, at)
         return
-    _keep_condition(state, pod, at)
+    _store_incomplete_condition(state, pod, at)
     before, was_on, spec, old_node = state.stage_of(pod), node_used_by(state, pod), pod.spec, pod.node
     was_deleting = pod.deletion is not None
     state.remove_pod(pod)
     if updated.object is not UNSET:
-        status: ObservedStatus | None = _replace_pod(state, pod, updated, position, at)
+        status: ObservedStatus | None = _replace_pod_fields(state, pod, updated, position, at)
     elif updated.status is not UNSET:
         status = read_status(updated.status)
     else:
@@ -220,52 +225,54 @@ def _pod_changed(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     if updated.deletion is not None:
         _begin_deletion(pod, updated.deletion)
     if status is not None:
-        _set_status(pod, status, at)
+        _set_pod_status(pod, status, at)
     if pod.node is not None:
         pod.nominated, pod.wait = None, None
         if pod.assumed is None and (pod.condition is None or pod.condition.status != "True"):
-            pod.condition = scheduled_since(at)
+            pod.condition = scheduled_condition(at)
     state.add_pod(pod)
-    _mark_absence(state, old_node, position, at)
-    _mark_absence(state, pod.node, position, at)
+    _update_absent_nodes(state, old_node, position, at)
+    _update_absent_nodes(state, pod.node, position, at)
     after, is_on = state.stage_of(pod), node_used_by(state, pod)
     if before is PodStage.BOUND and after is PodStage.BOUND:
         if pod.deletion is not None and not was_deleting:
-            hints.pod_deletion_began(state, spec, position)
+            hints.on_pod_deletion_began(state, spec, position)
         if updated.object is UNSET:
             return  # a Pod that is being deleted uses its node as before, and was not in the queue
     was_bound_now = before is not PodStage.BOUND and after is PodStage.BOUND
-    ask_hints(state, pod, spec, was_on, is_on, position, bound=was_bound_now)
+    run_queueing_hints(state, pod, spec, was_on, is_on, position, bound=was_bound_now)
     if after is PodStage.BOUND:
-        recheck_nominated(state, is_on, position)
-        hints.unit_gained_pod(state, pod, position)
+        retry_nominated_to(state, is_on, position)
+        hints.on_unit_gained_pod(state, pod, position)
     update_entity(state, pod, position, at)
 
 
-def _set_status(pod: Pod, status: ObservedStatus, at: int) -> None:
+def _set_pod_status(pod: Pod, status: ObservedStatus, at: int) -> None:
     pod.phase = intern(status.phase)
     if status.resource_claim_statuses:
-        pod.generated = status.generated
+        pod.generated = status.generated_claims
     if status.start_time is not None:
-        pod.started_us = moment(status.start_time, at)
+        pod.started_us = parse_time_or(status.start_time, at)
 
 
-def _change_group(state: State, pod: Pod, group: str | None, position: int, at: int) -> None:
+def _move_pod_to_group(state: State, pod: Pod, group: str | None, position: int, at: int) -> None:
     """Put `pod` into another group: gangs of other systems can be known later than their Pods."""
     state.remove_pod(pod)
-    before, pod.group = pod.group, state.name_of_group(group)
+    before, pod.group = pod.group, state.intern_group_key(group)
     state.add_pod(pod)
     if state.queue.by_demand and is_running(pod):
         state.queue.note(ChangeKind.FREED, position)  # as a victim it has the priority of its group
     if before is None:
         state.queue.drop(pod.subject)
     else:
-        name, waiting = state.queued_with(before)
+        name, waiting = state.entity_name_and_pending(before)
         update_group_entity(state, name, waiting, position, at)
     update_entity(state, pod, position, at)
 
 
-def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int) -> ObservedStatus:
+def _replace_pod_fields(
+    state: State, pod: Pod, updated: ev.PodUpdated, position: int, at: int
+) -> ObservedStatus:
     """Set the fields of a Pod from its whole new manifest, but for the status, which is returned."""
     assert updated.object is not UNSET
     manifest = read_pod(updated.object)
@@ -274,15 +281,15 @@ def _replace_pod(state: State, pod: Pod, updated: ev.PodUpdated, position: int, 
     pod.spec = state.specs.read(manifest)
     if state.schedules:  # a node is never taken from a Pod: a manifest without one is older than the binding
         if updated.node is not None:
-            pod.node, pod.assumed = state.name_of_node(updated.node), None
+            pod.node, pod.assumed = state.intern_node_name(updated.node), None
     elif pod.assumed is None or updated.node not in (None, pod.node):
-        pod.node, pod.assumed = state.name_of_node(updated.node), None
+        pod.node, pod.assumed = state.intern_node_name(updated.node), None
     pod.manifest = position
     pod.generation = manifest.metadata.generation
-    pod.held_back = bool(manifest.metadata.finalizers)
-    pod.run_us, pod.rack = run_time(manifest.metadata), rack_in(manifest.metadata)
-    pod.service, pod.owner = service_in(manifest.metadata), owning_pod_in(manifest.metadata)
-    deletion = _deletion_in(manifest.metadata, at)
+    pod.has_finalizers = bool(manifest.metadata.finalizers)
+    pod.run_us, pod.rack = simulated_run_us(manifest.metadata), topology_request_in(manifest.metadata)
+    pod.service, pod.owner = service_subject_in(manifest.metadata), owner_pod_uid(manifest.metadata)
+    deletion = _parse_deletion(manifest.metadata, at)
     is_news = state.observed is not None or not _is_known_deletion(manifest.metadata, pod.deletion)
     if deletion is not None and is_news:
         pod.deletion, pod.deletion_observed = deletion, True
@@ -301,11 +308,11 @@ def _is_status_report(updated: ev.PodUpdated, pod: Pod) -> bool:
     return updated.object is UNSET and updated.deletion is None and is_running(pod)
 
 
-def _pod_observed(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
+def _apply_status_report(state: State, pod: Pod, status: ObservedStatus, position: int, at: int) -> None:
     """Set the status of a Pod on a node, which is the most frequent change. Only its end changes more."""
     if status.start_time is not None:
-        pod.started_us = moment(status.start_time, at)
-        state.gpu.note_change(str(pod.node))
+        pod.started_us = parse_time_or(status.start_time, at)
+        state.gpu.mark_node_changed(str(pod.node))
     phase = intern(status.phase)
     if phase not in TERMINAL_PHASES:
         pod.phase = phase
@@ -313,26 +320,26 @@ def _pod_observed(state: State, pod: Pod, status: ObservedStatus, position: int,
     assert pod.node is not None
     state.remove_pod(pod)
     pod.phase, pod.nominated = phase, None
-    _mark_absence(state, pod.node, position, at)
-    hints.pod_removed(state, pod.node, pod.spec, position)
+    _update_absent_nodes(state, pod.node, position, at)
+    hints.on_pod_removed(state, pod.node, pod.spec, position)
     update_entity(state, pod, position, at)
 
 
-def _pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -> None:
-    pod = _the_pod(state, deleted.key, deleted.uid)
+def _apply_pod_deleted(state: State, deleted: ev.PodDeleted, position: int, at: int) -> None:
+    pod = _require_pod(state, deleted.key, deleted.uid)
     was_on = node_used_by(state, pod)
     state.remove_pod(pod)
     del state.pods[pod.key]
     if state.own_pods is not None:
         state.own_pods.remove(pod.key)
-    _mark_absence(state, pod.node, position, at)
+    _update_absent_nodes(state, pod.node, position, at)
     if was_on is not None:
-        hints.pod_removed(state, was_on, pod.spec, position)
+        hints.on_pod_removed(state, was_on, pod.spec, position)
     update_entity(state, pod, position, at)
 
 
-def _pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, at: int) -> None:
-    pod = _the_pod(state, bound.pod, bound.uid)
+def _apply_pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, at: int) -> None:
+    pod = _require_pod(state, bound.pod, bound.uid)
     if pod.node is not None:
         raise CorruptLog(f"cannot bind Pod {pod.key} to {bound.node}: it is on {pod.node}")
     if bound.node not in state.node_records:
@@ -340,15 +347,15 @@ def _pod_bound(state: State, bound: ev.PodBound | ev.PodAssumed, position: int, 
     _put_on_node(state, pod, bound.node, position, at)
 
 
-def _pod_assumed(state: State, assumed: ev.PodAssumed, position: int, at: int) -> None:
-    _pod_bound(state, assumed, position, at)
+def _apply_pod_assumed(state: State, assumed: ev.PodAssumed, position: int, at: int) -> None:
+    _apply_pod_bound(state, assumed, position, at)
     pod = state.pods[assumed.pod]
     pod.assumed, pod.condition = at, None
     state.assumed[pod.key] = None
 
 
-def _binding_completed(state: State, bound: ev.BindingCompleted, position: int, at: int) -> None:
-    pod = _the_pod(state, bound.pod, bound.uid)
+def _apply_binding_completed(state: State, bound: ev.BindingCompleted, position: int, at: int) -> None:
+    pod = _require_pod(state, bound.pod, bound.uid)
     if state.schedules and pod.bound_to == bound.node:
         return  # a manifest has shown the node already
     if pod.key not in state.assumed or pod.node != bound.node:
@@ -359,47 +366,47 @@ def _binding_completed(state: State, bound: ev.BindingCompleted, position: int, 
 def _complete_binding(state: State, pod: Pod, position: int, at: int) -> None:
     if pod.assumed is not None:
         state.assumed.pop(pod.key, None)
-        pod.assumed, pod.condition, pod.revision = None, scheduled_since(at), position
+        pod.assumed, pod.condition, pod.revision = None, scheduled_condition(at), position
 
 
-def _pod_placed(state: State, placed: ev.PodPlaced, position: int, at: int) -> None:
-    pod = _the_pod(state, placed.pod, placed.uid)
+def _apply_pod_placed(state: State, placed: ev.PodPlaced, position: int, at: int) -> None:
+    pod = _require_pod(state, placed.pod, placed.uid)
     if state.schedules and pod.node == placed.node:
         _complete_binding(state, pod, position, at)
         return
     if pod.node is not None:
         raise CorruptLog(f"Pod {pod.key} cannot have got {placed.node}: it is on {pod.node}")
     _put_on_node(state, pod, placed.node, position, at)
-    _mark_absence(state, pod.node, position, at)
+    _update_absent_nodes(state, pod.node, position, at)
 
 
 def _put_on_node(state: State, pod: Pod, node: str, position: int, at: int) -> None:
     """Put `pod`, which has no node, on `node`, and bring the queue up to date."""
     nominated = pod.nominated if pod.key in state.nominated else None
-    state.bind(pod, str(state.name_of_node(node)))
+    state.bind(pod, str(state.intern_node_name(node)))
     pod.revision, pod.wait = position, None
-    pod.condition = scheduled_since(at)
-    ask_hints(state, pod, pod.spec, nominated, node, position, bound=True)
-    recheck_nominated(state, node, position)
-    hints.unit_gained_pod(state, pod, position)
+    pod.condition = scheduled_condition(at)
+    run_queueing_hints(state, pod, pod.spec, nominated, node, position, bound=True)
+    retry_nominated_to(state, node, position)
+    hints.on_unit_gained_pod(state, pod, position)
     if pod.group is None:
         state.queue.drop(pod.subject)
     else:
-        member_left(state, pod, pod.group, position, at)
+        on_member_bound(state, pod, pod.group, position, at)
 
 
-def _verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, at: int) -> None:
+def _apply_verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, at: int) -> None:
     """Record a condition that was observed on a Pod or a group.
 
     Where ganger does not decide, a refusal counts as an attempt: the entity then waits for a change.
     """
     kind, _, key = verdict.subject.partition("/")
-    condition = Condition(
+    condition = StatusCondition(
         "True" if verdict.status == "True" else "False", verdict.reason, verdict.message, verdict.since
     )
     if kind == "Pod":
-        pod = _the_pod(state, key, verdict.uid)
-        _show_verdict(state, pod, verdict.condition, condition)
+        pod = _require_pod(state, key, verdict.uid)
+        _set_observed_condition(state, pod, verdict.condition, condition)
         pod.revision = position
         entity = state.entity_of(pod)
     else:
@@ -411,16 +418,16 @@ def _verdict_observed(state: State, verdict: ev.VerdictObserved, position: int, 
         elif verdict.condition == DISRUPTION_TARGET:
             group.disruption = condition
         group.revision = position
-        entity = state.entity_with(kind, key)
+        entity = state.entity_of_group(kind, key)
     if entity is None or verdict.status != "False" or state.schedules:
         return  # where ganger decides, only its own attempts count
     entity.attempts = max(entity.attempts, verdict.attempts)
     if entity.gate is None:
-        _refused_elsewhere(state, entity, verdict, position)
+        _record_external_refusal(state, entity, verdict, position)
 
 
-def _show_verdict(state: State, pod: Pod, kind: str, condition: Condition) -> None:
-    """Take over a condition of `pod`, of a `kind` that the State knows."""
+def _set_observed_condition(state: State, pod: Pod, kind: str, condition: StatusCondition) -> None:
+    """Copy an observed PodScheduled or DisruptionTarget condition to `pod`."""
     if kind == POD_SCHEDULED and pod.node is None:
         pod.condition = condition
     elif kind == DISRUPTION_TARGET:
@@ -429,46 +436,48 @@ def _show_verdict(state: State, pod: Pod, kind: str, condition: Condition) -> No
         state.add_pod(pod)
 
 
-def _refused_elsewhere(state: State, entity: Entity, verdict: ev.VerdictObserved, position: int) -> None:
-    """Another scheduler has refused `entity`. Treat that as an attempt on the State at `position`."""
+def _record_external_refusal(
+    state: State, entity: Entity, verdict: ev.VerdictObserved, position: int
+) -> None:
+    """Record another scheduler's refusal of `entity` as an attempt on the State at `position`."""
     asks = asks_of(state, entity)
     entity.snapshot = position
     entity.verdict = LastOutcome.REJECTED
-    entity.wakes_on = hints.change_that_helps(state, entity, list(state.pending_of(entity)), asks)
+    entity.wakes_on = hints.helpful_change_kind(state, entity, list(state.pending_of(entity)), asks)
     entity.woken = state.queue.last_change_of(entity.wakes_on)
     state.queue.put(entity, asks)
 
 
-def _pod_nominated(state: State, nominated: ev.PodNominated, position: int, _: int) -> None:
-    pod = _the_pod(state, nominated.pod, nominated.uid)
+def _apply_pod_nominated(state: State, nominated: ev.PodNominated, position: int, _: int) -> None:
+    pod = _require_pod(state, nominated.pod, nominated.uid)
     was_on = node_used_by(state, pod)
     state.nominate(pod, nominated.node)
     pod.revision = position
-    ask_hints(state, pod, pod.spec, was_on, nominated.node, position)
-    recheck_nominated(state, pod.nominated, position, by=pod)
+    run_queueing_hints(state, pod, pod.spec, was_on, nominated.node, position)
+    retry_nominated_to(state, pod.nominated, position, by=pod)
 
 
-def _pod_evicted(state: State, evicted: ev.PodEvicted, position: int, _: int) -> None:
-    pod = _the_pod(state, evicted.pod, evicted.uid)
+def _apply_pod_evicted(state: State, evicted: ev.PodEvicted, position: int, _: int) -> None:
+    pod = _require_pod(state, evicted.pod, evicted.uid)
     state.remove_pod(pod)
-    pod.disruption = Condition("True", PREEMPTED, evicted.message, evicted.at, pod.generation)
+    pod.disruption = StatusCondition("True", PREEMPTED, evicted.message, evicted.at, pod.generation)
     _begin_deletion(pod, ev.Deletion(at=evicted.at, grace=evicted.grace))
     pod.revision = position
     state.add_pod(pod)
-    groups = () if pod.group is None else state.root_of(pod.group).groups
+    groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     while groups and not groups[-1].disrupted_whole:
         groups = groups[:-1]
     for group in groups:  # up to the highest group in disruption mode `all`
-        group.disruption = Condition("True", PREEMPTED, evicted.message, evicted.at)
+        group.disruption = StatusCondition("True", PREEMPTED, evicted.message, evicted.at)
         group.revision = position
     entity = state.queue.entities.get(evicted.preemptor)
     if entity is not None and not entity.is_pod:  # its next attempt reports an ongoing preemption
         entity.changed = position
         state.queue.put(entity)
-    hints.pod_deletion_began(state, pod.spec, position)
+    hints.on_pod_deletion_began(state, pod.spec, position)
 
 
-def _pod_spared(state: State, pod: Pod, position: int) -> None:
+def _undo_eviction(state: State, pod: Pod, position: int) -> None:
     """Undo the eviction of `pod`. A preemptor that has counted on its capacity must be tried again."""
     if pod.disruption is None or pod.deletion_observed:
         raise CorruptLog(f"Pod {pod.key} cannot be spared: it does not wait to be deleted")
@@ -476,7 +485,7 @@ def _pod_spared(state: State, pod: Pod, position: int) -> None:
     pod.disruption, pod.deletion = None, None
     pod.generation -= 1
     state.add_pod(pod)
-    for group in () if pod.group is None else state.root_of(pod.group).groups:
+    for group in () if pod.group is None else state.chain_to_root(pod.group).groups:
         if group.disruption and not any(each.disruption for each in state.bound_below(group.kind, group.key)):
             group.disruption, group.revision = None, position
     for key in sorted(state.nominated):
@@ -492,24 +501,24 @@ def _begin_deletion(pod: Pod, deletion: ev.Deletion) -> None:
     pod.deletion, pod.deletion_observed = deletion, False
 
 
-def _binding_failed(state: State, failed: ev.BindingFailed, position: int, at: int) -> None:
-    pod = _the_pod(state, failed.pod, failed.uid)
+def _apply_binding_failed(state: State, failed: ev.BindingFailed, position: int, at: int) -> None:
+    pod = _require_pod(state, failed.pod, failed.uid)
     if pod.node != failed.node:
         raise CorruptLog(f"binding of Pod {pod.key} to {failed.node} failed: it is on {pod.node}")
     state.remove_pod(pod)
     assumed = pod.assumed
     pod.node, pod.assumed, pod.queued_us = None, None, at
-    write_failed_binding(state, pod, failed.message, position, at)
+    set_failed_binding_condition(state, pod, failed.message, position, at)
     state.add_pod(pod)
-    _mark_absence(state, failed.node, position, at)
-    hints.pod_removed(state, failed.node, pod.spec, position)
+    _update_absent_nodes(state, failed.node, position, at)
+    hints.on_pod_removed(state, failed.node, pod.spec, position)
     update_entity(state, pod, position, at)
     if (entity := state.entity_of(pod)) is not None:
         # An entity ends when its Pods are assumed, so only they can remember how often they came back.
         entity.errors = max(entity.errors, pod.refusals) if state.schedules else entity.errors + 1
         entity.verdict = LastOutcome.ERROR
         entity.timestamp, entity.admitted_us = at, None  # it must not reserve nodes for ever
-        entity.due_us = end_of_backoff(state, at, entity.errors, asks_of(state, entity).pods)
+        entity.due_us = entity_backoff_end(state, at, entity.errors, asks_of(state, entity).pods)
         if entity.is_short and entity.errors == 1:
             entity.due_us = at  # before another gang takes its capacity
         state.queue.put(entity)
@@ -528,39 +537,39 @@ def _end_backoffs(state: State, since: int, at: int) -> None:
             state.queue.put(entity)
 
 
-def _the_pod(state: State, key: str, uid: str | None) -> Pod:
+def _require_pod(state: State, key: str, uid: str | None) -> Pod:
     pod = state.pods.get(key)
     if pod is None:
         raise CorruptLog(f"there is no Pod {key}")
     if uid is not None and pod.uid != uid:
         raise CorruptLog(f"Pod {key} has uid {pod.uid}, not {uid}")
-    return pod if state.own_pods is None else state.pod_to_change(key)
+    return pod if state.own_pods is None else state.writable_pod(key)
 
 
-def _deletion_in(metadata: Metadata, at: int) -> ev.Deletion | None:
+def _parse_deletion(metadata: Metadata, at: int) -> ev.Deletion | None:
     if metadata.deletion_timestamp is None:
         return None
     grace = metadata.deletion_grace_period_seconds or 0
-    began = moment(metadata.deletion_timestamp, at) - grace * SECOND
+    began = parse_time_or(metadata.deletion_timestamp, at) - grace * SECOND
     return ev.Deletion(at=max(began, EARLIEST), grace=grace)
 
 
 # Nodes
 
 
-def _node_added(state: State, added: ev.NodeAdded, position: int, at: int) -> None:
+def _apply_node_added(state: State, added: ev.NodeAdded, position: int, at: int) -> None:
     if added.key in state.node_records:
         raise CorruptLog(f"Node {added.key} exists already")
     metadata = read_metadata(added.object)
     state.node_records[added.key] = NodeRecord(
-        added.key, metadata.uid, position, position, position, moment(metadata.creation_timestamp, at)
+        added.key, metadata.uid, position, position, position, parse_time_or(metadata.creation_timestamp, at)
     )
     state.nodes.put(read_node(added.object))
     state.absent.pop(added.key, None)
-    hints.node_added(state, added.key, position)
+    hints.on_node_added(state, added.key, position)
 
 
-def _node_updated(state: State, updated: ev.NodeUpdated, position: int, _: int) -> None:
+def _apply_node_updated(state: State, updated: ev.NodeUpdated, position: int, _: int) -> None:
     record = state.node_records.get(updated.key)
     if record is None:
         raise CorruptLog(f"there is no Node {updated.key}")
@@ -568,19 +577,19 @@ def _node_updated(state: State, updated: ev.NodeUpdated, position: int, _: int) 
         state.node_records[record.key] = msgspec.structs.replace(record, manifest=position, revision=position)
         before = state.nodes.facts(updated.key)
         state.nodes.put(read_node(updated.object))
-        hints.node_changed(state, before, position)
+        hints.on_node_changed(state, before, position)
 
 
-def _node_deleted(state: State, deleted: ev.NodeDeleted, position: int, at: int) -> None:
+def _apply_node_deleted(state: State, deleted: ev.NodeDeleted, position: int, at: int) -> None:
     record = state.node_records.pop(deleted.key, None)
     if record is None:
         raise CorruptLog(f"there is no Node {deleted.key}")
     state.nodes.remove(deleted.key)
-    _mark_absence(state, deleted.key, position, at)
-    hints.node_deleted(state, deleted.key, position)
+    _update_absent_nodes(state, deleted.key, position, at)
+    hints.on_node_deleted(state, deleted.key, position)
 
 
-def _mark_absence(state: State, node: str | None, position: int, at: int) -> None:
+def _update_absent_nodes(state: State, node: str | None, position: int, at: int) -> None:
     """Update `State.absent` after a change of `node` or of the Pods on it."""
     if node is None or node in state.node_records:
         return
@@ -593,19 +602,19 @@ def _mark_absence(state: State, node: str | None, position: int, at: int) -> Non
 # Groups
 
 
-def _group_added(state: State, added: ev.Added, position: int, at: int) -> None:
+def _apply_group_added(state: State, added: ev.Added, position: int, at: int) -> None:
     kind = ev.kind_of(added)
     if added.key in state.groups_of(kind):
         raise CorruptLog(f"{kind} {added.key} exists already")
     metadata = read_metadata(added.object)
-    created = moment(metadata.creation_timestamp, at)
+    created = parse_time_or(metadata.creation_timestamp, at)
     group = read_group(added.object, kind, arrival=position, created_us=created)
-    group.deletion = _deletion_in(metadata, at)
+    group.deletion = _parse_deletion(metadata, at)
     _put_group(state, group, position, at)
-    _victim_priority_changed(state, group, position)
+    _on_victim_priority_changed(state, group, position)
 
 
-def _group_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
+def _apply_group_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
     kind = ev.kind_of(updated)
     group = state.groups_of(kind).get(updated.key)
     if group is None:
@@ -615,9 +624,9 @@ def _group_updated(state: State, updated: ev.Updated, position: int, at: int) ->
         if new.uid != group.uid:
             raise CorruptLog(f"{kind} {updated.key} has uid {group.uid}, not {new.uid}")
         if (new.priority, new.disrupted_whole) != (group.priority, group.disrupted_whole):
-            _victim_priority_changed(state, group, position)
+            _on_victim_priority_changed(state, group, position)
         new.manifest, new.condition, new.disruption = position, group.condition, group.disruption
-        new.deletion = _deletion_in(read_metadata(updated.object), at) or group.deletion
+        new.deletion = _parse_deletion(read_metadata(updated.object), at) or group.deletion
         group = new
     if updated.deletion is not None:
         group.deletion = updated.deletion
@@ -626,94 +635,92 @@ def _group_updated(state: State, updated: ev.Updated, position: int, at: int) ->
 
 
 def _put_group(state: State, group: Group, position: int, at: int) -> None:
-    _keep_conditions(state, _waiting_below(state, group.kind, group.key), position, at)
-    concerned = state.put_group(ranked_by_members(state, group))
+    _store_incomplete_conditions(state, _pending_keys_below(state, group.kind, group.key), position, at)
+    concerned = state.put_group(with_member_priority(state, group))
     if group.kind == POD_GROUP and group.deletion is not None:
         state.deleting_groups[group.key] = None
     for name in concerned:
         update_group_entity(state, name, state.waiting_pods(name), position, at)
 
 
-def _group_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
+def _apply_group_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
     kind = ev.kind_of(deleted)
     group = state.groups_of(kind).get(deleted.key)
     if group is None or group.uid != deleted.uid:
         raise CorruptLog(f"there is no {kind} {deleted.key} with uid {deleted.uid}")
-    _keep_conditions(state, _waiting_below(state, kind, deleted.key), position, at)
+    _store_incomplete_conditions(state, _pending_keys_below(state, kind, deleted.key), position, at)
     concerned = state.drop_group(kind, deleted.key)
-    _victim_priority_changed(state, group, position)
+    _on_victim_priority_changed(state, group, position)
     if kind == POD_GROUP:
         state.deleting_groups.pop(deleted.key, None)
     for name in concerned:
         update_group_entity(state, name, state.waiting_pods(name), position, at)
 
 
-def _waiting_below(state: State, kind: str, key: str) -> Iterator[str]:
-    """The keys of the pending Pods below a group."""
+def _pending_keys_below(state: State, kind: str, key: str) -> Iterator[str]:
     for leaf in state.leaves_of(kind, key):
         yield from state.members_of(leaf).pending
 
 
-def _keep_conditions(state: State, pods: Iterable[str], position: int, at: int) -> None:
-    """`_keep_condition` for each of `pods`."""
+def _store_incomplete_conditions(state: State, pods: Iterable[str], position: int, at: int) -> None:
     for key in pods:
-        if _keep_condition(state, state.pods[key], at):
+        if _store_incomplete_condition(state, state.pods[key], at):
             state.pods[key].revision = position
 
 
-def _keep_condition(state: State, pod: Pod, at: int) -> bool:
-    """Store the condition "incomplete tree" if `pod` has it by now; whether it has.
+def _store_incomplete_condition(state: State, pod: Pod, at: int) -> bool:
+    """Store the condition "incomplete tree" if `pod` has it by now, and return whether it has.
 
     Until then it is not stored: it follows from the State and the time. The coming change would end that.
     """
     entity = None if pod.group is None else state.entity_of(pod)
-    if entity is None or not reports_incomplete(entity, at):
+    if entity is None or not is_incomplete_condition_due(entity, at):
         return False
-    state.pod_to_change(pod.key).condition = reported(state, entity, pod)
+    state.writable_pod(pod.key).condition = incomplete_tree_condition(state, entity, pod)
     return True
 
 
-def _victim_priority_changed(state: State, group: Group, position: int) -> None:
+def _on_victim_priority_changed(state: State, group: Group, position: int) -> None:
     """Wake all entities if Pods below `group` are on nodes: as victims they have the priority of its root."""
     if bound := state.bound_below(group.kind, group.key):
-        state.queue.change_kind(ChangeKind.FREED, position)
+        state.queue.record_and_wake(ChangeKind.FREED, position)
     for pod in bound:
-        state.gpu.note_change(str(pod.node))
+        state.gpu.mark_node_changed(str(pod.node))
 
 
 # The rest
 
 
-def _cluster_observed(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
+def _apply_cluster_observed(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
     before = state.observed
     if before is None and position == 1:
-        state.follow(observed)
+        state.set_observed_cluster(observed)
     elif before is None or not observed.is_update_of(before):
         raise CorruptLog("only the first event can say that the log follows a real cluster")
     elif (before.schedules, before.evicts_others) == (observed.schedules, observed.evicts_others):
-        state.follow(observed)
+        state.set_observed_cluster(observed)
     else:
-        _hand_over(state, observed, position, at)
+        _change_scheduling_scope(state, observed, position, at)
 
 
-def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
-    """Follow a change of which Pods ganger schedules or may evict.
+def _change_scheduling_scope(state: State, observed: ev.ClusterObserved, position: int, at: int) -> None:
+    """Apply a change of which Pods ganger schedules or may evict.
 
     The queue begins anew. Decisions that ganger will no longer carry out are taken back.
     """
     # 1. Take the unbound and the evicted Pods out of all counts, while the old rules still apply.
     keys = [key for key, pod in state.pods.items() if pod.bound_to is None or key in state.evicted]
-    pods = [state.pod_to_change(key) for key in keys]
+    pods = [state.writable_pod(key) for key in keys]
     for pod in pods:
         state.remove_pod(pod)
     for name in list(state.queue.entities):
         state.queue.drop(name)
-    state.follow(observed)
+    state.set_observed_cluster(observed)
     # 2. If ganger schedules nothing now, forget its unconfirmed choices of volumes and devices.
     for kind, objects in () if state.schedules else sorted(state.other_objects.items()):
         for kept in (each for each in objects.values() if each.observed):
             kept.body, kept.observed, kept.revision = kept.observed, b"", position
-            _claim_object_changed(state, kind, kept.key, position, at)
+            _on_claim_object_changed(state, kind, kept.key, position, at)
     # 3. Undo the assumed bindings and the evictions that will not be carried out, and count the Pods again.
     for pod in pods:
         node = pod.node
@@ -723,50 +730,50 @@ def _hand_over(state: State, observed: ev.ClusterObserved, position: int, at: in
         if is_victim and not (state.schedules and state.may_evict(pod)):
             pod.deletion, pod.disruption, pod.revision = None, None, position
         state.add_pod(pod)
-        _mark_absence(state, node, position, at)
+        _update_absent_nodes(state, node, position, at)
     state.recount_gpus()
     # 4. Fill the queue again.
     for pod in pods:
         update_entity(state, pod, position, at)
-    gpu.begin_anew(state, at)
+    gpu.reset_for_policy(state, at)
 
 
-def _not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
-    """What cannot be read changes nothing; the log says that it was there."""
+def _apply_not_understood(state: State, unread: ev.NotUnderstood, position: int, _: int) -> None:
+    """Change nothing: the event only records that an unreadable object was there."""
 
 
-def _advised(state: State, advice: ev.Advised, position: int, _: int) -> None:
-    """Advice binds nothing and evicts nothing."""
+def _apply_advised(state: State, advice: ev.Advised, position: int, _: int) -> None:
+    """Only validate the event: advice binds nothing and evicts nothing."""
     if not 0 <= advice.snapshot < position:
         raise CorruptLog(f"advice cannot be based on position {advice.snapshot}")
 
 
-def _not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> None:
-    """A gap changes nothing; answers read it from the log."""
+def _apply_not_watched(state: State, gap: ev.NotWatched, position: int, _: int) -> None:
+    """Change nothing: answers read a gap from the log."""
 
 
-def _object_observed(state: State, seen: ev.ObjectObserved, position: int, _: int) -> None:
-    state.note_read_object(seen.kind, seen.key, put_object(state.read_objects, seen, position))
+def _apply_object_observed(state: State, seen: ev.ObjectObserved, position: int, _: int) -> None:
+    state.on_read_object_changed(seen.kind, seen.key, put_object(state.read_objects, seen, position))
 
 
-def _object_gone(state: State, gone: ev.ObjectGone, _position: int, _: int) -> None:
-    state.note_read_object(gone.kind, gone.key, drop_object(state.read_objects, gone))
+def _apply_object_gone(state: State, gone: ev.ObjectGone, _position: int, _: int) -> None:
+    state.on_read_object_changed(gone.kind, gone.key, drop_object(state.read_objects, gone))
 
 
-def _kind_listed(state: State, listed: ev.KindListed, position: int, _: int) -> None:
+def _apply_kind_listed(state: State, listed: ev.KindListed, position: int, _: int) -> None:
     state.listed.add((listed.kind, listed.namespace))
 
 
-def _configured(state: State, config: ev.SchedulerConfigured, position: int, at: int) -> None:
-    before = [(pod, state.stage_of(pod)) for pod in map(state.pod_to_change, list(state.pods))]
+def _apply_scheduler_configured(state: State, config: ev.SchedulerConfigured, position: int, at: int) -> None:
+    before = [(pod, state.stage_of(pod)) for pod in map(state.writable_pod, list(state.pods))]
     for pod, _ in before:
-        _keep_condition(state, pod, at)
+        _store_incomplete_condition(state, pod, at)
         state.remove_pod(pod)
     is_new_policy = config.gpu != state.config.gpu
     state.configure(config)
     for pod, _ in before:
         state.add_pod(pod)
-    state.queue.change_kind(ChangeKind.FREED, position)
+    state.queue.record_and_wake(ChangeKind.FREED, position)
     for pod, stage in before:
         if stage is not state.stage_of(pod) or (
             stage is PodStage.PENDING and (is_new_policy or pod.spec.entries)
@@ -776,23 +783,23 @@ def _configured(state: State, config: ev.SchedulerConfigured, position: int, at:
         if entity.wakes_on is not ChangeKind.OWN:
             entity.woken = position  # with `byClock`, these were in no index that waits for changes
         state.queue.put(entity)
-    gpu.begin_anew(state, at)
+    gpu.reset_for_policy(state, at)
 
 
-def _other_added(state: State, added: ev.Added, position: int, at: int) -> None:
+def _apply_other_added(state: State, added: ev.Added, position: int, at: int) -> None:
     kind = ev.kind_of(added)
     objects = state.other_objects.setdefault(kind, {})
     if added.key in objects:
         raise CorruptLog(f"{kind} {added.key} exists already")
     metadata = read_metadata(added.object)
-    created = moment(metadata.creation_timestamp, at)
-    kept = objects[added.key] = StoredObject(added.key, metadata.uid, position, position, position, created)
-    kept.deletion = _deletion_in(metadata, at)
-    _read_other(state, kind, added.key, added.object, position)
-    _claim_object_changed(state, kind, added.key, position, at)
+    created = parse_time_or(metadata.creation_timestamp, at)
+    stored = objects[added.key] = StoredObject(added.key, metadata.uid, position, position, position, created)
+    stored.deletion = _parse_deletion(metadata, at)
+    _parse_other_object(state, kind, added.key, added.object, position)
+    _on_claim_object_changed(state, kind, added.key, position, at)
 
 
-def _read_other(state: State, kind: str, key: str, manifest: msgspec.Raw, position: int) -> None:
+def _parse_other_object(state: State, kind: str, key: str, manifest: msgspec.Raw, position: int) -> None:
     if state.claim_objects(kind) is not None:
         state.other_objects[kind][key].body = bytes(manifest)
     if kind == "PriorityClass":
@@ -800,36 +807,38 @@ def _read_other(state: State, kind: str, key: str, manifest: msgspec.Raw, positi
     if kind == "PodDisruptionBudget":
         state.budgets[key] = read_budget(key, manifest)
     if kind == "Namespace":
-        _label_namespace(state, key, read_namespace(manifest), position)
+        _set_namespace_labels(state, key, read_namespace_labels(manifest), position)
 
 
-def _label_namespace(state: State, name: str, labels: dict[str, str], position: int) -> None:
+def _set_namespace_labels(state: State, name: str, labels: dict[str, str], position: int) -> None:
     """Set the labels of a namespace. Affinity rules that select namespaces may match other Pods now."""
     if state.nodes.pods_on_nodes.namespaces.get(name, {}) != labels:
         if labels:
             state.nodes.pods_on_nodes.namespaces[name] = labels
         else:
             del state.nodes.pods_on_nodes.namespaces[name]
-        state.queue.change_kind(ChangeKind.FREED if state.has_terms else ChangeKind.RULE, position)
+        state.queue.record_and_wake(
+            ChangeKind.FREED if state.has_affinity_terms else ChangeKind.RULE, position
+        )
 
 
-def _other_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
+def _apply_other_updated(state: State, updated: ev.Updated, position: int, at: int) -> None:
     kind = ev.kind_of(updated)
-    kept = state.other_objects.get(kind, {}).get(updated.key)
-    if kept is None:
+    stored = state.other_objects.get(kind, {}).get(updated.key)
+    if stored is None:
         raise CorruptLog(f"there is no {kind} {updated.key}")
-    kept.revision = position
+    stored.revision = position
     if updated.object is not UNSET:
-        kept.manifest, chosen = position, kept.body
-        _read_other(state, kind, updated.key, updated.object, position)
-        if kept.observed:
-            keep_choice(kind, kept, chosen)
+        stored.manifest, chosen = position, stored.body
+        _parse_other_object(state, kind, updated.key, updated.object, position)
+        if stored.observed:
+            preserve_choice(kind, stored, chosen)
     if updated.deletion is not None:
-        kept.deletion = updated.deletion
-    _claim_object_changed(state, kind, updated.key, position, at)
+        stored.deletion = updated.deletion
+    _on_claim_object_changed(state, kind, updated.key, position, at)
 
 
-def _other_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
+def _apply_other_deleted(state: State, deleted: ev.Deleted, position: int, at: int) -> None:
     kind = ev.kind_of(deleted)
     if state.other_objects.get(kind, {}).pop(deleted.key, None) is None:
         raise CorruptLog(f"there is no {kind} {deleted.key}")
@@ -838,44 +847,44 @@ def _other_deleted(state: State, deleted: ev.Deleted, position: int, at: int) ->
     if kind == "PodDisruptionBudget":
         del state.budgets[deleted.key]
     if kind == "Namespace":
-        _label_namespace(state, deleted.key, {}, position)
-    _claim_object_changed(state, kind, deleted.key, position, at)
+        _set_namespace_labels(state, deleted.key, {}, position)
+    _on_claim_object_changed(state, kind, deleted.key, position, at)
 
 
 # Volumes and devices
 
 
-def _claim_decided(state: State, change: ev.ClaimChange, position: int, at: int) -> None:
-    kind, key, manifest = changed_by(state, change)
-    kept = state.other_objects[kind][key]
+def _apply_claim_change(state: State, change: ev.ClaimChange, position: int, at: int) -> None:
+    kind, key, manifest = manifest_after_change(state, change)
+    stored = state.other_objects[kind][key]
     if state.schedules:
         if isinstance(change, ev.DevicesDeallocated):
             return  # the devices are free only when the watch shows it
-        kept.observed = kept.observed or kept.body
-    kept.body, kept.revision = canonical_json(manifest), position
-    _claim_object_changed(state, kind, key, position, at)
+        stored.observed = stored.observed or stored.body
+    stored.body, stored.revision = canonical_json(manifest), position
+    _on_claim_object_changed(state, kind, key, position, at)
 
 
-def _claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at: int) -> None:
-    """If the claim was made for the extended resources of a Pod, the status of the Pod names it."""
-    _claim_decided(state, reserved, position, at)
+def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: int, at: int) -> None:
+    """Reserve the claim. If it was made for a Pod's extended resources, name it in the Pod's status."""
+    _apply_claim_change(state, reserved, position, at)
     pod, claims = state.pods.get(reserved.consumer.removeprefix("Pod/")), state.devices.claims
     if state.schedules:
         return  # such a claim is refused there
     if pod and pod.spec.extended and claims[reserved.claim] in made_claims(state.claimant(pod), claims):
         requests = tuple(first.name for first, *_ in claims[reserved.claim].spec.requests)
         made = ExtendedClaim(reserved.claim.partition("/")[2], requests)
-        pod = state.pod_to_change(pod.key)
+        pod = state.writable_pod(pod.key)
         pod.exceptions, pod.revision = msgspec.structs.replace(pod.exceptions, extended_claim=made), position
 
 
-def _claim_object_changed(state: State, kind: str, key: str, position: int, at: int) -> None:
+def _on_claim_object_changed(state: State, kind: str, key: str, position: int, at: int) -> None:
     """Bring the facts and the queue up to date with an object, if it is about volumes or devices."""
     facts = state.claim_objects(kind)
     if facts is None:
         return
     # 1. Update the facts, and wake the entities that the change could help.
-    used = hints.use_of_claim(state, kind, key)
+    used = hints.claim_allocation(state, kind, key)
     nodes = (
         state.devices.pools.nodes_of_pool(key)
         if kind == "ResourceSlice" and state.gpu_claims.classes
@@ -884,11 +893,11 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
     if (kept := state.other_objects[kind].get(key)) is None:
         facts.remove(kind, key)
     else:
-        facts.put(kind, key, kept.current())
-    was_in_use = used is not None and used != hints.use_of_claim(state, kind, key)
-    hints.claim_object_changed(state, kind, position, was_in_use=was_in_use)
+        facts.put(kind, key, kept.current_manifest())
+    was_in_use = used is not None and used != hints.claim_allocation(state, kind, key)
+    hints.on_claim_object_changed(state, kind, position, was_in_use=was_in_use)
     # 2. Check the gates of the pending Pods that name the object, and count claimed GPUs again.
-    users = [state.pods[pod] for pod in state.claims.pending_for(f"{kind}/{key}")]
+    users = [state.pods[pod] for pod in state.claims.pending_pods_of(f"{kind}/{key}")]
     for pod in users:
         state.recheck_claims(pod)
     if nodes is not None:
@@ -903,61 +912,61 @@ def _claim_object_changed(state: State, kind: str, key: str, position: int, at: 
 
 
 REDUCERS: Mapping[type[ev.Fact], gpu.Reducer] = {
-    ev.NodeAdded: _node_added,
-    ev.NodeUpdated: _node_updated,
-    ev.NodeDeleted: _node_deleted,
-    ev.PodAdded: _pod_added,
-    ev.PodUpdated: _pod_updated,
-    ev.PodDeleted: _pod_deleted,
-    ev.PodGroupAdded: _group_added,
-    ev.PodGroupUpdated: _group_updated,
-    ev.PodGroupDeleted: _group_deleted,
-    ev.CompositePodGroupAdded: _group_added,
-    ev.CompositePodGroupUpdated: _group_updated,
-    ev.CompositePodGroupDeleted: _group_deleted,
-    ev.WorkloadAdded: _other_added,
-    ev.WorkloadUpdated: _other_updated,
-    ev.WorkloadDeleted: _other_deleted,
-    ev.PriorityClassAdded: _other_added,
-    ev.PriorityClassUpdated: _other_updated,
-    ev.PriorityClassDeleted: _other_deleted,
-    ev.PodDisruptionBudgetAdded: _other_added,
-    ev.PodDisruptionBudgetUpdated: _other_updated,
-    ev.PodDisruptionBudgetDeleted: _other_deleted,
-    ev.NamespaceAdded: _other_added,
-    ev.NamespaceUpdated: _other_updated,
-    ev.NamespaceDeleted: _other_deleted,
+    ev.NodeAdded: _apply_node_added,
+    ev.NodeUpdated: _apply_node_updated,
+    ev.NodeDeleted: _apply_node_deleted,
+    ev.PodAdded: _apply_pod_added,
+    ev.PodUpdated: _apply_pod_updated,
+    ev.PodDeleted: _apply_pod_deleted,
+    ev.PodGroupAdded: _apply_group_added,
+    ev.PodGroupUpdated: _apply_group_updated,
+    ev.PodGroupDeleted: _apply_group_deleted,
+    ev.CompositePodGroupAdded: _apply_group_added,
+    ev.CompositePodGroupUpdated: _apply_group_updated,
+    ev.CompositePodGroupDeleted: _apply_group_deleted,
+    ev.WorkloadAdded: _apply_other_added,
+    ev.WorkloadUpdated: _apply_other_updated,
+    ev.WorkloadDeleted: _apply_other_deleted,
+    ev.PriorityClassAdded: _apply_other_added,
+    ev.PriorityClassUpdated: _apply_other_updated,
+    ev.PriorityClassDeleted: _apply_other_deleted,
+    ev.PodDisruptionBudgetAdded: _apply_other_added,
+    ev.PodDisruptionBudgetUpdated: _apply_other_updated,
+    ev.PodDisruptionBudgetDeleted: _apply_other_deleted,
+    ev.NamespaceAdded: _apply_other_added,
+    ev.NamespaceUpdated: _apply_other_updated,
+    ev.NamespaceDeleted: _apply_other_deleted,
     **{
         ev.PAYLOADS[kind.name + change]: reducer
         for kind in (*VOLUME_KINDS, *DEVICE_KINDS)
         for change, reducer in (
-            ("Added", _other_added),
-            ("Updated", _other_updated),
-            ("Deleted", _other_deleted),
+            ("Added", _apply_other_added),
+            ("Updated", _apply_other_updated),
+            ("Deleted", _apply_other_deleted),
         )
     },
-    ev.SchedulerConfigured: _configured,
-    ev.BindingFailed: _binding_failed,
+    ev.SchedulerConfigured: _apply_scheduler_configured,
+    ev.BindingFailed: _apply_binding_failed,
     ev.GroupAttempted: record_attempt,
-    ev.PodBound: _pod_bound,
-    ev.BindingCompleted: _binding_completed,
-    ev.PodAssumed: _pod_assumed,
-    ev.VolumeChosen: _claim_decided,
-    ev.DevicesAllocated: _claim_decided,
-    ev.ClaimReserved: _claim_reserved,
-    ev.DevicesDeallocated: _claim_decided,
-    ev.PodNominated: _pod_nominated,
-    ev.PodEvicted: _pod_evicted,
+    ev.PodBound: _apply_pod_bound,
+    ev.BindingCompleted: _apply_binding_completed,
+    ev.PodAssumed: _apply_pod_assumed,
+    ev.VolumeChosen: _apply_claim_change,
+    ev.DevicesAllocated: _apply_claim_change,
+    ev.ClaimReserved: _apply_claim_reserved,
+    ev.DevicesDeallocated: _apply_claim_change,
+    ev.PodNominated: _apply_pod_nominated,
+    ev.PodEvicted: _apply_pod_evicted,
     **gpu.REDUCERS,
-    ev.ClusterObserved: _cluster_observed,
-    ev.PodPlaced: _pod_placed,
-    ev.Advised: _advised,
-    ev.VerdictObserved: _verdict_observed,
-    ev.NotUnderstood: _not_understood,
-    ev.NotWatched: _not_watched,
-    ev.KindListed: _kind_listed,
-    ev.ObjectObserved: _object_observed,
-    ev.ObjectGone: _object_gone,
+    ev.ClusterObserved: _apply_cluster_observed,
+    ev.PodPlaced: _apply_pod_placed,
+    ev.Advised: _apply_advised,
+    ev.VerdictObserved: _apply_verdict_observed,
+    ev.NotUnderstood: _apply_not_understood,
+    ev.NotWatched: _apply_not_watched,
+    ev.KindListed: _apply_kind_listed,
+    ev.ObjectObserved: _apply_object_observed,
+    ev.ObjectGone: _apply_object_gone,
 }
 """The reducer of each type of event, called with State, payload, position and time. A test checks that none
 is missing."""

@@ -11,19 +11,19 @@ from typing import Final, NamedTuple, TypeAlias
 from ganger.domain.kube.pod_shape import PodShape
 
 SortKey: TypeAlias = tuple[int, bool, int, int, int, str, str, str]
-"""The order of the queue, as `Entity.order` gives it."""
+"""The order of the queue, as `Entity.sort_key` gives it."""
 TIMESTAMP: Final = 3
 NAMESPACE: Final = 5
 """Indexes in a SortKey."""
-Line: TypeAlias = list[tuple[SortKey, str]]
+EntityQueue: TypeAlias = list[tuple[SortKey, str]]
 """Names of entities, in the order in which they are tried."""
 
 
 class Demand(NamedTuple):
-    """The least that an entity needs to start: nodes for `needed` of its pending Pods.
+    """The minimum that an entity needs to start: nodes for `needed` of its pending Pods.
 
     `counts` has the number of its pending Pods of each shape. With a `topology_key`, the nodes must be in one
-    topology domain of that label. `is_admitted` gives the entities that Kueue has admitted lines of their
+    topology domain of that label. `is_admitted` gives the entities that Kueue has admitted buckets of their
     own, since they may reserve nodes before older entities do.
     """
 
@@ -35,18 +35,18 @@ class Demand(NamedTuple):
     is_admitted: bool = False
 
 
-class Refused:
-    """The refused entities, in one line for each demand.
+class RefusedEntities:
+    """The refused entities, in one bucket for each demand.
 
-    The line under None has the entities that have changed since their refusal, or that wait for victims.
+    The bucket under None has the entities that have changed since their refusal, or that wait for victims.
     """
 
     def __init__(self) -> None:
-        self.lines: dict[Demand | None, Line] = {}
+        self.lines: dict[Demand | None, EntityQueue] = {}
         self._filed_under: dict[str, tuple[Demand | None, SortKey]] = {}
 
-    def copy(self) -> "Refused":
-        other = Refused()
+    def copy(self) -> "RefusedEntities":
+        other = RefusedEntities()
         other.lines = {demand: line.copy() for demand, line in self.lines.items()}
         other._filed_under = self._filed_under.copy()
         return other
@@ -70,15 +70,15 @@ class Refused:
 # The waiting entities of each namespace in their order, as the fair order of the policy `gpu` needs them.
 
 
-class NamespaceLines:
-    """Each entity stands in the line `lines[namespace]`. No line is empty."""
+class NamespaceQueues:
+    """The sorted entities of each namespace, in `lines[namespace]`. No queue is empty."""
 
     def __init__(self) -> None:
-        self.lines: dict[str, Line] = {}
+        self.lines: dict[str, EntityQueue] = {}
         self._filed_under: dict[str, SortKey] = {}
 
-    def copy(self) -> "NamespaceLines":
-        other = NamespaceLines()
+    def copy(self) -> "NamespaceQueues":
+        other = NamespaceQueues()
         other.lines = {namespace: line.copy() for namespace, line in self.lines.items()}
         other._filed_under = self._filed_under.copy()
         return other

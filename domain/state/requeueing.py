@@ -1,4 +1,4 @@
-"""The part of the reducer that keeps the queue: it wakes entities and updates them after a change."""
+"""The part of the reducer that maintains the queue: it wakes entities and updates them after a change."""
 
 from collections.abc import Sequence
 
@@ -7,18 +7,18 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.decision_events import findings_digest
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
-from ganger.domain.state.backoff import backoff_us, due_after
+from ganger.domain.state.backoff import backoff_end_time, backoff_us
 from ganger.domain.state.conditions import write_conditions
 from ganger.domain.state.gating import gate_of_group, gate_of_pod
-from ganger.domain.state.gpu.waits import date_back, set_gate_and_order
+from ganger.domain.state.gpu.waits import backdate_wait_start, set_gate_and_order
 from ganger.domain.state.objects import (
     TERMINAL_PHASES,
+    EntityPendingPods,
     Pod,
     PodStage,
     SchedulingSpec,
-    Waiting,
 )
-from ganger.domain.state.queue import Asks, ChangeKind, Entity, LastOutcome
+from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome, RefusedRequest
 from ganger.domain.state.state import State
 
 
@@ -34,7 +34,7 @@ def is_running(pod: Pod) -> bool:
     return pod.node is not None and pod.phase not in TERMINAL_PHASES
 
 
-def ask_hints(
+def run_queueing_hints(
     state: State,
     pod: Pod,
     before: SchedulingSpec,
@@ -52,17 +52,17 @@ def ask_hints(
     """
     after = pod.spec
     if old is not None and old == new:
-        hints.pod_changed(state, old, before, after, position)
+        hints.on_pod_changed(state, old, before, after, position)
         if bound:
-            hints.pod_placed(state, new, after, position)
+            hints.on_pod_placed(state, new, after, position)
         return
     if old is not None:
-        hints.pod_removed(state, old, before, position)
+        hints.on_pod_removed(state, old, before, position)
     if new is not None:
-        hints.pod_placed(state, new, after, position)
+        hints.on_pod_placed(state, new, after, position)
 
 
-def recheck_nominated(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
+def retry_nominated_to(state: State, node: str | None, position: int, *, by: Pod | None = None) -> None:
     """Retry the entities that are nominated to `node`, since a Pod has taken free capacity there.
 
     `by` is that Pod, if it may be only nominated itself. Its own entity is not retried.
@@ -86,7 +86,7 @@ def update_entity(state: State, pod: Pod, position: int, at: int) -> None:
         else:
             state.queue.drop(name)
     else:
-        name, waiting = state.queued_with(pod.group)
+        name, waiting = state.entity_name_and_pending(pod.group)
         update_group_entity(state, name, waiting, position, at)
 
 
@@ -99,11 +99,11 @@ def update_pod_entity(state: State, name: str, pod: Pod, position: int, at: int)
     entity.arrival = pod.arrival
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_pod(state, pod), state.gpus_of(pod), at)
-    date_back(state, entity, None, pod)
+    backdate_wait_start(state, entity, None, pod)
     state.queue.put(entity)
 
 
-def update_group_entity(state: State, name: str, waiting: Waiting, position: int, at: int) -> None:
+def update_group_entity(state: State, name: str, waiting: EntityPendingPods, position: int, at: int) -> None:
     """Make, update or drop the entity `name`, to which all Pods in `waiting` belong."""
     if not waiting.pending:
         state.queue.drop(name)
@@ -121,9 +121,9 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
     entity.arrival = oldest.arrival
     entity.changed = position
     set_gate_and_order(state, entity, gate_of_group(state, root, waiting, oldest), waiting.gpus, at)
-    date_back(state, entity, root, state.pods[next(reversed(waiting.pending))])
+    backdate_wait_start(state, entity, root, state.pods[next(reversed(waiting.pending))])
     favours_short_gangs = bool(state.schedules) or state.queue.by_demand
-    entity.is_short = favours_short_gangs and root is not None and state.is_short(root)
+    entity.is_short = favours_short_gangs and root is not None and state.is_below_minimum(root)
     # 3. Track since when its tree has had no root.
     if root is not None and root.parent is None:
         entity.incomplete_us = None
@@ -134,13 +134,13 @@ def update_group_entity(state: State, name: str, waiting: Waiting, position: int
     state.queue.put(entity)
 
 
-def member_left(state: State, pod: Pod, group: str, position: int, at: int) -> None:
+def on_member_bound(state: State, pod: Pod, group: str, position: int, at: int) -> None:
     """Bring the entity of `group` up to date after its `pod` was bound.
 
     A gang binds thousands of Pods in one batch. Unlike other changes of a Pod, a binding does not wake the
     entity. So most calls have nothing to do, and only the rarer cases update the whole entity.
     """
-    name, waiting = state.queued_with(group)
+    name, waiting = state.entity_name_and_pending(group)
     if not waiting.pending:
         state.queue.drop(name)
         return
@@ -158,11 +158,11 @@ def member_left(state: State, pod: Pod, group: str, position: int, at: int) -> N
         state.queue.put(entity)
 
 
-def end_of_backoff(state: State, since: int, failures: int, pods: int) -> int:
-    """When a backoff from `since` ends, after `failures` in a row and with `pods` Pods in the queue."""
+def entity_backoff_end(state: State, since: int, failures: int, pods: int) -> int:
+    """Return when a backoff from `since` ends, after `failures` in a row and with `pods` Pods queued."""
     config = state.config
     backoff = backoff_us(failures, pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
-    return due_after(since, backoff)
+    return backoff_end_time(since, backoff)
 
 
 def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: int) -> None:
@@ -177,7 +177,7 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     # 1. Count the attempt, also for each Pod that took part in it, and record its outcome.
     entity.attempts += 1
     entity.snapshot, entity.last_attempt = attempt.snapshot, position
-    pending = [state.pod_to_change(pod.key) for pod in state.pending_of(entity)]
+    pending = [state.writable_pod(pod.key) for pod in state.pending_of(entity)]
     asks = asks_of(state, entity, is_refused=attempt.outcome != "scheduled")
     for pod in pending:
         if pod.arrival <= attempt.snapshot and pod.deletion is None:
@@ -203,7 +203,9 @@ def record_attempt(state: State, attempt: ev.GroupAttempted, position: int, _: i
     _requeue(state, entity, attempt.at, asks, queued)
 
 
-def repeat_refusal(state: State, entity: Entity, pending: Sequence[Pod], asks: Asks, at: int) -> None:
+def repeat_refusal(
+    state: State, entity: Entity, pending: Sequence[Pod], asks: RefusedRequest, at: int
+) -> None:
     """Move `entity` in the queue as a refused attempt on this State would, but without event and conditions.
 
     Only for a State that has no log. None of the `pending` Pods is being deleted.
@@ -216,11 +218,11 @@ def repeat_refusal(state: State, entity: Entity, pending: Sequence[Pod], asks: A
     _requeue(state, entity, at, asks, asks.pods)
 
 
-def _requeue(state: State, entity: Entity, at: int, asks: Asks, queued: int) -> None:
+def _requeue(state: State, entity: Entity, at: int, asks: RefusedRequest, queued: int) -> None:
     """Put `entity` back into the queue. After a failed attempt, it gets the backoff for `queued` Pods."""
     if entity.verdict is not LastOutcome.UNTRIED:
         entity.timestamp = entity.timestamp if state.queue.by_demand and entity.rejected else at
-        entity.due_us = end_of_backoff(state, at, entity.errors or entity.unschedulable, queued)
+        entity.due_us = entity_backoff_end(state, at, entity.errors or entity.unschedulable, queued)
         if entity.is_short and entity.rejected and not state.queue.by_clock:
             entity.due_us = at  # no backoff, so that a gang below its minimum gets freed capacity first
     # Hints were not asked for this entity during the attempt: any change since the snapshot counts.
@@ -228,7 +230,9 @@ def _requeue(state: State, entity: Entity, at: int, asks: Asks, queued: int) -> 
     state.queue.put(entity, asks)
 
 
-def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequence[Pod], asks: Asks) -> None:
+def _record_outcome(
+    state: State, entity: Entity, outcome: str, pending: Sequence[Pod], asks: RefusedRequest
+) -> None:
     """Record how an attempt of `entity` ended, and the kind of change that could help it."""
     match outcome:
         case "scheduled":
@@ -238,13 +242,15 @@ def _record_outcome(state: State, entity: Entity, outcome: str, pending: Sequenc
             entity.unschedulable += 1
             entity.errors = 0
             entity.verdict = LastOutcome.REJECTED if outcome == "unschedulable" else LastOutcome.WAITING
-            entity.wakes_on = hints.change_that_helps(state, entity, pending, asks)
+            entity.wakes_on = hints.helpful_change_kind(state, entity, pending, asks)
         case "error":
             entity.errors += 1
             entity.verdict = LastOutcome.ERROR
             # Its running Pods can be in the wrong topology domain, which new labels of nodes can mend. Most
             # other errors end only with a change of its own Pods and groups.
-            entity.wakes_on = ChangeKind.RULE if hints.is_constrained(state, entity) else ChangeKind.OWN
+            entity.wakes_on = (
+                ChangeKind.RULE if hints.has_topology_constraint(state, entity) else ChangeKind.OWN
+            )
             if state.has_claims(pending):  # a filter may have failed
                 entity.wakes_on = ChangeKind.ANY
         case _:

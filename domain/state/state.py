@@ -4,7 +4,7 @@ It is mutable and has one owner; `fork` gives an independent one. It has nothing
 not say, so that it can be thrown away and folded again.
 
 Some parts are read from events, others are derived from those: group members, what Pods use on nodes, the
-indexes of the queue. The methods here keep the derived parts up to date. `encode_state` leaves them out, and
+indexes of the queue. The methods here maintain the derived parts. `encode_state` leaves them out, and
 `decode_state` derives them again, for all Pods together.
 """
 
@@ -31,14 +31,15 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ContainerRe
 from ganger.domain.nodes.plugins.gpu_packing import packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
-from ganger.domain.state.claims.gpu_claims import GpuClaims, classes_for_gpus
-from ganger.domain.state.gpu.part import GpuPart, Residents
+from ganger.domain.state.claims.gpu_claims import GpuClaims, gpu_device_classes
+from ganger.domain.state.gpu.part import GpuPart, PodsByNode
 from ganger.domain.state.group_forest import Chain, Forest, Tree
 from ganger.domain.state.objects import (
     COMPOSITE,
     POD_GROUP,
     TERMINAL_PHASES,
     Absence,
+    EntityPendingPods,
     Group,
     Keys,
     Members,
@@ -49,15 +50,14 @@ from ganger.domain.state.objects import (
     RarePodFields,
     SchedulingSpec,
     StoredObject,
-    Waiting,
-    copies,
-    with_one,
-    without,
+    copy_records,
+    with_key,
+    without_key,
 )
 from ganger.domain.state.queue import Entity, Lane, Queue
 from ganger.domain.state.read_objects import ReadObject, ReadObjects
-from ganger.domain.state.snapshots.columns import PodColumns, combinations, grouped_by
-from ganger.domain.state.stored_manifests import Specs
+from ganger.domain.state.snapshots.columns import PodColumns, count_combinations, group_rows_by
+from ganger.domain.state.stored_manifests import SpecCache
 from ganger.domain.state.time_limits import TimeLimits
 from ganger.domain.volumes.objects import VolumeObjects
 
@@ -88,7 +88,7 @@ class State:
         self.composites: dict[str, Group] = {}
         self.members: dict[str, Members] = {}
         self.forest = Forest(self.groups, self.composites, self.members)
-        self._pending_by_entity: dict[str, Waiting] = {}
+        self._pending_by_entity: dict[str, EntityPendingPods] = {}
         """The pending Pods of each entity that is no single PodGroup, by its name."""
         self.nodes = NodeTable()
         self.node_records: dict[str, NodeRecord] = {}
@@ -109,7 +109,7 @@ class State:
         self.group_priorities: dict[int, int] = {}
         """How many groups of either kind have each priority."""
         self.budgets: dict[str, DisruptionBudget] = {}
-        self.specs = Specs()
+        self.specs = SpecCache()
         self.claims = ClaimIndex(VolumeObjects(), DeviceObjects())
         self.gpu_claims = GpuClaims()
         self.assumed: dict[str, None] = {}
@@ -119,7 +119,7 @@ class State:
         self._time_limits: TimeLimits | None = None
         self._remembered: dict[Hashable, tuple[object, Any]] = {}
 
-    def remembered(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
+    def cached(self, what: Hashable, stamp: object, make: Callable[[], _T]) -> _T:
         """The result of `make()`, cached under the key `what` until a call comes with another `stamp`."""
         found = self._remembered.get(what)
         if found is None or found[0] != stamp:
@@ -133,8 +133,8 @@ class State:
         return self.gpu.policy
 
     @property
-    def residents(self) -> Residents:
-        return self.gpu.residents(self.pods.values())
+    def pods_by_node(self) -> PodsByNode:
+        return self.gpu.pods_by_node(self.pods.values())
 
     @property
     def time_limits(self) -> TimeLimits:
@@ -142,12 +142,12 @@ class State:
             self._time_limits = TimeLimits(self.read_objects)
         return self._time_limits
 
-    def note_read_object(self, kind: str, key: str, before: ReadObject | None) -> None:
+    def on_read_object_changed(self, kind: str, key: str, before: ReadObject | None) -> None:
         """Call this after an object in `read_objects` has come, changed or gone."""
         if self._time_limits is not None:
             self._time_limits.note(kind, key, before, self.read_objects[kind].get(key))
 
-    def follow(self, observed: ClusterObserved) -> None:
+    def set_observed_cluster(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""
         self.observed = observed
         self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
@@ -198,21 +198,25 @@ class State:
             return False
         for pod in pods:
             spec = pod.spec
-            if spec.volumes is not None or spec.entries or (classes and self.served_by_devices(spec)):
+            if (
+                spec.volumes is not None
+                or spec.entries
+                or (classes and self.requests_served_by_devices(spec))
+            ):
                 return True
         return False
 
-    def served_by_devices(self, spec: SchedulingSpec) -> tuple[ContainerRequest, ...]:
+    def requests_served_by_devices(self, spec: SchedulingSpec) -> tuple[ContainerRequest, ...]:
         """The requests in `spec` for extended resources that a DeviceClass serves."""
         return tuple(each for each in spec.extended if self.devices.class_for(each.resource) is not None)
 
     def claimant(self, pod: Pod) -> Claimant:
-        """What the plugins about volumes and devices see of `pod` now."""
+        """Return the current view of `pod` for the volume and device plugins."""
         spec, group = pod.spec, self.groups.get(pod.group or "")
         shared = None
         if group is not None and group.entries:
             shared = Claimant(group.key, group.uid, entries=group.entries, generated=group.generated)
-        extended = self.served_by_devices(spec)
+        extended = self.requests_served_by_devices(spec)
         return Claimant(pod.key, pod.uid, spec.volumes, spec.entries, pod.generated, extended, shared)
 
     def recheck_claims(self, pod: Pod) -> None:
@@ -230,7 +234,7 @@ class State:
         return requested if counted is None else requested + counted.gpus
 
     def shape_of(self, pod: Pod) -> PodShape:
-        """What `pod` takes of a node. Under the policy `gpu`, its claimed GPUs are among the requests."""
+        """Return what `pod` uses on a node. Under the policy `gpu`, that includes its claimed GPUs."""
         counted = self.gpu_claims.pods.get(pod.key)
         return pod.spec.shape if counted is None else counted.shape
 
@@ -245,7 +249,9 @@ class State:
         else:
             pods = list(self.pods.values()) if self._count_gpu_devices(nodes) else []
         claiming = (pod for pod in pods if (pod.spec.entries or pod.spec.extended) and not pod.terminal)
-        changed = [pod for pod in claiming if index.count(self.devices, pod) != index.pods.get(pod.key)]
+        changed = [
+            pod for pod in claiming if index.count_pod_gpus(self.devices, pod) != index.pods.get(pod.key)
+        ]
         for pod in changed:
             self.remove_pod(pod)
             self.add_pod(pod)
@@ -258,11 +264,13 @@ class State:
         """
         index, devices = self.gpu_claims, self.devices
         had_classes, most = bool(index.classes), index.most_on_a_node
-        index.classes = classes_for_gpus(() if self.policy is None else devices.classes.values(), index.named)
+        index.classes = gpu_device_classes(
+            () if self.policy is None else devices.classes.values(), index.named
+        )
         if not (had_classes or index.classes or index.pods):
             return False
         for node in filter(None, devices.pools.nodes() if nodes is None else nodes):
-            self.nodes.put_gpu_devices(node, index.on_node(devices, node))
+            self.nodes.put_gpu_devices(node, index.count_node_gpus(devices, node))
         index.most_on_a_node = max(self.nodes.gpu_devices.values(), default=0)
         return nodes is None or most != index.most_on_a_node
 
@@ -279,7 +287,6 @@ class State:
             self.claims.remove_from_node(pod.key, pod.node)
 
     def stage_of(self, pod: Pod) -> PodStage:
-        """Which stage of scheduling `pod` has reached."""
         if pod.phase in TERMINAL_PHASES:
             return PodStage.ENDED
         if pod.node is not None:
@@ -299,29 +306,28 @@ class State:
         profile = self.config.profile_of(scheduler)
         return profile if self.policy is None else packing(profile)
 
-    def peer(self, pod: Pod) -> Peer:
-        """What affinity and spread rules of other Pods see of `pod` now."""
+    def peer_of(self, pod: Pod) -> Peer:
+        """Return the current view of `pod` for the affinity and spread rules of other Pods."""
         peer = pod.spec.peer
         return peer if pod.deletion is None else msgspec.structs.replace(peer, leaving=True)
 
     @property
-    def has_terms(self) -> bool:
+    def has_affinity_terms(self) -> bool:
         """Whether some Pod on a node, or nominated to a node, has affinity rules about other Pods."""
         return self.nodes.pods_on_nodes.has_terms or any(
             self.pods[key].spec.peer.terms is not None for key in self.nominated
         )
 
-    def name_of_group(self, key: str | None) -> str | None:
-        """`key`, but the same string object as its group or its Pods have, which saves memory."""
+    def intern_group_key(self, key: str | None) -> str | None:
+        """Return `key` as the string object that its group or its Pods have, which saves memory."""
         if key is None:
             return None
         if (group := self.groups.get(key)) is not None:
             return group.key
         members = self.members.get(key)
-        return key if members is None else self.pods[members.first].group
+        return key if members is None else self.pods[members.any_pod_key].group
 
-    def name_of_node(self, key: str | None) -> str | None:
-        """`key`, but the same string object as its node has."""
+    def intern_node_name(self, key: str | None) -> str | None:
         record = None if key is None else self.node_records.get(key)
         return key if record is None else record.key
 
@@ -351,10 +357,10 @@ class State:
                 self._add_pending(members, pod)
             else:
                 members.add(stage, pod.key)
-            if not self.forest.is_alone(pod.group):
+            if not self.forest.has_no_parent(pod.group):
                 if stage is PodStage.PENDING:
                     self._add_to_entity(pod)
-                self.forest.count(pod.group)
+                self.forest.refresh_readiness(pod.group)
 
     def bind(self, pod: Pod, node: str) -> None:
         """Put `pod`, which has no node yet, on `node`: the same as `remove_pod`, the change, and `add_pod`.
@@ -376,7 +382,7 @@ class State:
             members = self.members[pod.group]
             self._remove_pending(members, pod)
             members.add(PodStage.BOUND, pod.key)
-            if not self.forest.is_alone(pod.group):
+            if not self.forest.has_no_parent(pod.group):
                 self._remove_from_entity(pod)
 
     def nominate(self, pod: Pod, node: str | None) -> None:
@@ -393,33 +399,37 @@ class State:
         once for each combination of node, spec and "is being deleted", and once for each group.
         """
         self.pods.update(zip(table.keys, pods, strict=True))
-        ended = table.phases.those(TERMINAL_PHASES.__contains__)
-        on_nodes = ~ended & table.nodes.those(_is_named)
-        self._load_on_nodes(pods, table, np.flatnonzero(on_nodes))
-        self._load_in_groups(pods, table, np.flatnonzero(on_nodes & table.groups.those(_is_named)))
+        ended = table.phases.mask_where(TERMINAL_PHASES.__contains__)
+        on_nodes = ~ended & table.nodes.mask_where(_is_not_none)
+        self._load_bound_pods(pods, table, np.flatnonzero(on_nodes))
+        self._load_bound_members(
+            pods, table, np.flatnonzero(on_nodes & table.groups.mask_where(_is_not_none))
+        )
         for row in np.flatnonzero(~ended & ~on_nodes).tolist():
             self.add_pod(pods[row])
         for group in self.groups.values():
             if group.parent is not None:
-                self.forest.count(group.key)
+                self.forest.refresh_readiness(group.key)
         self.recount_gpus()
 
-    def _load_on_nodes(self, pods: Sequence[Pod], table: PodColumns, rows: Rows) -> None:
-        leaving = table.exceptions.those(_is_leaving)
-        for row, count in combinations(rows, table.nodes.which, table.specs.which, leaving):
+    def _load_bound_pods(self, pods: Sequence[Pod], table: PodColumns, rows: Rows) -> None:
+        leaving = table.exceptions.mask_where(_is_terminating)
+        for row, count in count_combinations(
+            rows, table.nodes.value_indexes, table.specs.value_indexes, leaving
+        ):
             pod = pods[row]
             assert pod.node is not None
             self._count_on_node(pod.node, pod, count)
         self.gpu.terminating = {pods[row].key: None for row in rows[leaving[rows]].tolist()}
-        evicted = rows[table.exceptions.those(_is_evicted)[rows]]
+        evicted = rows[table.exceptions.mask_where(_is_evicted)[rows]]
         self.evicted = {pods[row].key: None for row in evicted.tolist()}
-        assumed = rows[table.exceptions.those(lambda exceptions: exceptions.assumed is not None)[rows]]
+        assumed = rows[table.exceptions.mask_where(lambda exceptions: exceptions.assumed is not None)[rows]]
         self.assumed = {pods[row].key: None for row in assumed.tolist()}
-        for row in rows[table.specs.those(lambda spec: spec.volumes is not None)[rows]].tolist():
+        for row in rows[table.specs.mask_where(lambda spec: spec.volumes is not None)[rows]].tolist():
             self._add_claims(pods[row], PodStage.BOUND)
 
-    def _load_in_groups(self, pods: Sequence[Pod], table: PodColumns, rows: Rows) -> None:
-        for row, keys in grouped_by(rows, table.groups.which, table.keys):
+    def _load_bound_members(self, pods: Sequence[Pod], table: PodColumns, rows: Rows) -> None:
+        for row, keys in group_rows_by(rows, table.groups.value_indexes, table.keys):
             group = pods[row].group
             assert group is not None
             self.members[group] = Members(bound=dict.fromkeys(keys))
@@ -427,15 +437,15 @@ class State:
     def _count_on_node(self, node: str, pod: Pod, count: int) -> None:
         """Count `count` Pods like `pod` on `node`."""
         spec = pod.spec
-        self.nodes.take(node, self.shape_of(pod), self.peer(pod), count)
-        self.gpu.count(node, pod, count, self.gpus_of)
+        self.nodes.take(node, self.shape_of(pod), self.peer_of(pod), count)
+        self.gpu.update_usage(node, pod, count, self.gpus_of)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
 
-    def _add_pending(self, waiting: Waiting, pod: Pod) -> None:
-        waiting.pending = self._inserted(waiting.pending, pod)
+    def _add_pending(self, waiting: EntityPendingPods, pod: Pod) -> None:
+        waiting.pending = self._insert_by_arrival(waiting.pending, pod)
         waiting.gpus += self.gpus_of(pod)
         if pod.spec.gates:
-            waiting.gated = self._inserted(waiting.gated, pod)
+            waiting.gated = self._insert_by_arrival(waiting.gated, pod)
         if pod.deletion is not None:
             waiting.terminating += 1
 
@@ -443,12 +453,12 @@ class State:
         """Count `pod`, whose group has a parent, among the pending Pods of its entity."""
         name = self.entity_name(pod)
         if not name.startswith(POD_GROUP):
-            self._add_pending(self._pending_by_entity.setdefault(name, Waiting()), pod)
+            self._add_pending(self._pending_by_entity.setdefault(name, EntityPendingPods()), pod)
 
-    def _inserted(self, keys: Keys, pod: Pod) -> Keys:
-        """`keys` with `pod`, in the order in which the Pods were created."""
+    def _insert_by_arrival(self, keys: Keys, pod: Pod) -> Keys:
+        """Return `keys` with `pod`, in the order in which the Pods were created."""
         newest = next(reversed(keys), None)
-        keys = with_one(keys, pod.key)
+        keys = with_key(keys, pod.key)
         if newest is not None and self.pods[newest].arrival > pod.arrival:
             return dict.fromkeys(sorted(keys, key=lambda key: self.pods[key].arrival))
         return keys
@@ -464,8 +474,8 @@ class State:
             assert pod.node is not None
             self.assumed.pop(pod.key, None)
             spec = pod.spec
-            self.nodes.give_back(pod.node, self.shape_of(pod), self.peer(pod))
-            self.gpu.count(pod.node, pod, -1, self.gpus_of)
+            self.nodes.give_back(pod.node, self.shape_of(pod), self.peer_of(pod))
+            self.gpu.update_usage(pod.node, pod, -1, self.gpus_of)
             left = self.bound_priorities[spec.priority] - 1
             if left:
                 self.bound_priorities[spec.priority] = left
@@ -481,16 +491,16 @@ class State:
                 members.remove(stage, pod.key)
             if not (members.bound or members.pending or members.foreign):
                 del self.members[pod.group]
-            if not self.forest.is_alone(pod.group):
+            if not self.forest.has_no_parent(pod.group):
                 if stage is PodStage.PENDING:
                     self._remove_from_entity(pod)
-                self.forest.count(pod.group)
+                self.forest.refresh_readiness(pod.group)
         if pod.key in self.gpu_claims.pods:
             self.gpu_claims.remove(pod.key)
 
-    def _remove_pending(self, waiting: Waiting, pod: Pod) -> None:
-        waiting.pending = without(waiting.pending, pod.key)
-        waiting.gated = without(waiting.gated, pod.key)
+    def _remove_pending(self, waiting: EntityPendingPods, pod: Pod) -> None:
+        waiting.pending = without_key(waiting.pending, pod.key)
+        waiting.gated = without_key(waiting.gated, pod.key)
         waiting.gpus -= self.gpus_of(pod)
         if pod.deletion is not None:
             waiting.terminating -= 1
@@ -520,17 +530,17 @@ class State:
         bound = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).bound]
         return sorted(bound, key=lambda pod: pod.arrival)
 
-    def of_other_schedulers(self, root: Group) -> list[Pod]:
+    def other_schedulers_pods(self, root: Group) -> list[Pod]:
         """The Pods below `root` that wait for another scheduler, oldest first."""
         leaves = self.leaves_of(root.kind, root.key)
         others = [self.pods[pod] for leaf in leaves for pod in self.members_of(leaf).foreign]
         return sorted(others, key=lambda pod: pod.arrival)
 
-    def is_short(self, root: Group) -> bool:
+    def is_below_minimum(self, root: Group) -> bool:
         """Whether Pods below `root` are on nodes, but fewer than it needs."""
-        return self.has_bound(root) and not self.has_minimum(root)
+        return self.has_bound_pods(root) and not self.has_minimum(root)
 
-    def has_bound(self, root: Group) -> bool:
+    def has_bound_pods(self, root: Group) -> bool:
         return any(self.members_of(leaf).bound for leaf in self.leaves_of(root.kind, root.key))
 
     def has_minimum(self, root: Group, more: Mapping[str, int] = MappingProxyType({})) -> bool:
@@ -555,7 +565,7 @@ class State:
         The Pods below it may belong to another entity afterwards, since that is named for the root. So they
         are taken out of their entity before the change, and counted again after it.
         """
-        if self._stays_alone(kind, key, group):
+        if self._stays_without_parent(kind, key, group):
             self._set_group(kind, key, group)
             return (f"{POD_GROUP}/{key}",)
         leaves = self.leaves_of(kind, key)
@@ -570,9 +580,11 @@ class State:
         concerned.update(dict.fromkeys(self.forest.entity_name(*each) for each in of_these))
         return tuple(concerned)
 
-    def _stays_alone(self, kind: str, key: str, group: Group | None) -> bool:
-        """Whether this is a PodGroup without a parent, before and after: its Pods keep their entity."""
-        return kind == POD_GROUP and self.forest.is_alone(key) and (group is None or group.parent is None)
+    def _stays_without_parent(self, kind: str, key: str, group: Group | None) -> bool:
+        """Whether this is a PodGroup without a parent, before and after: its Pods stay in their entity."""
+        return (
+            kind == POD_GROUP and self.forest.has_no_parent(key) and (group is None or group.parent is None)
+        )
 
     def _set_group(self, kind: str, key: str, group: Group | None) -> None:
         """Add, replace or remove a group, whatever the entities of its Pods are."""
@@ -580,11 +592,11 @@ class State:
         before = groups.get(key)
         if group is not None:
             groups[key] = group
-            self._count_group(group, 1)
+            self._count_group_priority(group, 1)
         else:
             del groups[key]
         if before is not None:
-            self._count_group(before, -1)
+            self._count_group_priority(before, -1)
             self.forest.drop(before)
         if group is not None:
             self.forest.put(group)
@@ -601,7 +613,7 @@ class State:
                 self.forest.put(group)
         self.group_priorities = dict(Counter(group.priority for group in groups))
 
-    def _count_group(self, group: Group, step: int) -> None:
+    def _count_group_priority(self, group: Group, step: int) -> None:
         count = self.group_priorities.pop(group.priority, 0) + step
         if count:
             self.group_priorities[group.priority] = count
@@ -610,18 +622,18 @@ class State:
         """The Pods that name `group`."""
         return self.members.get(group) or Members()
 
-    def waiting_pods(self, name: str) -> Waiting:
+    def waiting_pods(self, name: str) -> EntityPendingPods:
         """The pending Pods of the entity `name`, which is no single Pod."""
         kind, _, key = name.partition("/")
         if kind != POD_GROUP:
-            return self._pending_by_entity.get(name) or Waiting()
-        whole = self.forest.is_alone(key) or self.forest.entity_name(key) == name
-        return self.members_of(key) if whole else Waiting()
+            return self._pending_by_entity.get(name) or EntityPendingPods()
+        whole = self.forest.has_no_parent(key) or self.forest.entity_name(key) == name
+        return self.members_of(key) if whole else EntityPendingPods()
 
-    def queued_with(self, group: str) -> tuple[str, Waiting]:
+    def entity_name_and_pending(self, group: str) -> tuple[str, EntityPendingPods]:
         """The name of the entity to which pending Pods of `group` belong, and all of its pending Pods."""
-        if self.forest.is_alone(group):
-            return f"{POD_GROUP}/{group}", self.members.get(group) or Waiting()
+        if self.forest.has_no_parent(group):
+            return f"{POD_GROUP}/{group}", self.members.get(group) or EntityPendingPods()
         name = self.forest.entity_name(group)
         return name, self.waiting_pods(name)
 
@@ -633,9 +645,9 @@ class State:
             for key in self.waiting_pods(entity.name).pending:
                 yield self.pods[key]
 
-    def root_of(self, group: str) -> Chain:
+    def chain_to_root(self, group: str) -> Chain:
         """The chain from the PodGroup `group`, which need not exist, up to the root of its tree."""
-        return self.forest.chain(POD_GROUP, group)
+        return self.forest.ancestor_chain(POD_GROUP, group)
 
     def tree_of(self, entity: Entity) -> Tree:
         """The tree of groups that `entity` stands for; its root must exist."""
@@ -653,7 +665,7 @@ class State:
             return None
         return self.queue.entities.get(self.entity_name(pod))
 
-    def entity_with(self, kind: str, key: str) -> Entity | None:
+    def entity_of_group(self, kind: str, key: str) -> Entity | None:
         """The entity of the pending Pods below a group; None if there are none."""
         waiting = (leaf for leaf in self.leaves_of(kind, key) if self.members_of(leaf).pending)
         leaf = next(waiting, None)
@@ -662,9 +674,9 @@ class State:
     def lane_of(self, pod: Pod, now: int) -> Lane | None:
         """The lane of `pod` at `now`; None if it is not pending."""
         entity = self.entity_of(pod)
-        return None if entity is None else self.queue.lane(entity, now)
+        return None if entity is None else self.queue.lane_of(entity, now)
 
-    def pod_to_change(self, key: str) -> Pod:
+    def writable_pod(self, key: str) -> Pod:
         """The record of a Pod, copied first if a fork shares it. Only such a record may be written to."""
         if self.own_pods is not None and key not in self.own_pods:
             self.own_pods.add(key)
@@ -674,23 +686,26 @@ class State:
     def fork(self, *, share_pods: bool = True) -> "State":
         """An equal State with copies of the indexes. Neither sees what happens to the other afterwards.
 
-        With `share_pods`, both States share the record of a Pod until either changes it (`pod_to_change`).
+        With `share_pods`, both States share the record of a Pod until either changes it (`writable_pod`).
         Without it, the fork gets copies of all records, and this State is only read.
         """
         other = copy(self)
         if share_pods:
             other.pods, other.own_pods, self.own_pods = self.pods.copy(), set(), set()
         else:
-            other.pods, other.own_pods = copies(self.pods), None
-        other.groups, other.composites = copies(self.groups), copies(self.composites)
-        other.members, other._pending_by_entity = copies(self.members), copies(self._pending_by_entity)
+            other.pods, other.own_pods = copy_records(self.pods), None
+        other.groups, other.composites = copy_records(self.groups), copy_records(self.composites)
+        other.members, other._pending_by_entity = (
+            copy_records(self.members),
+            copy_records(self._pending_by_entity),
+        )
         for waiting in (*other.members.values(), *other._pending_by_entity.values()):
-            waiting.own_keys()
+            waiting.unshare_keys()
         other.forest = self.forest.copy_for(other.groups, other.composites, other.members)
         other.nodes, other.node_records = self.nodes.copy(), self.node_records.copy()
-        other.other_objects = {kind: copies(objects) for kind, objects in self.other_objects.items()}
+        other.other_objects = {kind: copy_records(objects) for kind, objects in self.other_objects.items()}
         other.read_objects = {kind: objects.copy() for kind, objects in self.read_objects.items()}
-        other.queue, other.claims, other.specs = self.queue.copy(), self.claims.copy(), Specs()
+        other.queue, other.claims, other.specs = self.queue.copy(), self.claims.copy(), SpecCache()
         other.listed, other.absent, other.budgets = (
             self.listed.copy(),
             self.absent.copy(),
@@ -706,11 +721,11 @@ class State:
         return other
 
 
-def _is_named(key: str | None) -> bool:
+def _is_not_none(key: str | None) -> bool:
     return key is not None
 
 
-def _is_leaving(exceptions: RarePodFields) -> bool:
+def _is_terminating(exceptions: RarePodFields) -> bool:
     return exceptions.deletion is not None
 
 

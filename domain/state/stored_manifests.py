@@ -24,7 +24,7 @@ from ganger.domain.kube.resources import amounts_of, is_sidecar
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.uids import kept_uid
 from ganger.domain.nodes.plugins.claims.claim_cycle import ContainerRequest, Generated
-from ganger.domain.state.budgets import DisruptionBudget, budget_of
+from ganger.domain.state.budgets import DisruptionBudget, parse_budget
 from ganger.domain.state.objects import (
     POD_GROUP,
     PREEMPT_LOWER,
@@ -44,13 +44,13 @@ RUN_SECONDS = "ganger.dev/run-seconds"
 INFER_GANG = "ganger.dev/gang"
 """Annotation of a job or its Pods: with `false`, their Workload of Kueue is no gang."""
 
-SYSTEM = "ganger.dev/system"
+SYSTEM_ANNOTATION = "ganger.dev/system"
 """Annotation: the system that a gang belongs to which is not Kubernetes' own, such as `Volcano`."""
 
 NEEDS_NO_POD = "needsNoPod"
 """A field in the spec of a subgroup of another system whose minimum is 0, which `minCount` cannot be."""
 
-PREFERS = "preferredTopology"
+PREFERRED_TOPOLOGY_FIELD = "preferredTopology"
 """Field of a group's spec, which an observer adds: the `key` of a level, and the name of its `topology`."""
 
 REFUSED_BECAUSE = "refusedBecause"
@@ -63,8 +63,8 @@ Each item has `leader`, the name of that Pod, and `count`. It can have `topology
 TASK_MINIMUMS = "taskMinimums"
 """A field in the spec of an observed PodGroup: for each `task` of Volcano, the `count` in its minimum."""
 
-MOST_FOLLOWERS = 20_000
-"""Of one gang. Each attempt makes a stand-in for each of them."""
+MAX_FOLLOWERS = 20_000
+"""The limit for one gang. Each attempt makes a stand-in for each follower."""
 
 REQUIRED_TOPOLOGY = "kueue.x-k8s.io/podset-required-topology"
 PREFERRED_TOPOLOGY = "kueue.x-k8s.io/podset-preferred-topology"
@@ -75,7 +75,7 @@ MIRROR = "kubernetes.io/config.mirror"
 
 _WHOLE_SECONDS = re.compile(r"[0-9]{1,10}")
 
-_MOST_DEVICES = 2**63 - 1
+_MAX_DEVICES = 2**63 - 1
 _REMEMBERED_SPECS = 4096
 _NO_CLAIMS = GroupClaims()
 _NO_LABELS = msgspec.Raw(b"{}")
@@ -110,8 +110,8 @@ class ObservedStatus(msgspec.Struct, gc=False, rename="camel"):
     resource_claim_statuses: list[dict[str, str | None]] | None = None
 
     @property
-    def generated(self) -> Generated:
-        return _generated({"resourceClaimStatuses": self.resource_claim_statuses})
+    def generated_claims(self) -> Generated:
+        return _parse_generated_claims({"resourceClaimStatuses": self.resource_claim_statuses})
 
 
 class PodManifest(msgspec.Struct, gc=False):
@@ -160,19 +160,19 @@ def read_metadata(raw: msgspec.Raw) -> Metadata:
 
 
 def read_node(raw: msgspec.Raw) -> NodeFacts:
-    return node_facts(_plain(raw))
+    return node_facts(_decode_json(raw))
 
 
 def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created_us: int) -> Group:
     """The PodGroup or CompositePodGroup in `raw`, which came at position `arrival`."""
     metadata = read_metadata(raw)
-    body = _plain(raw)
+    body = _decode_json(raw)
     spec = body.get("spec", {})
     policy = spec.get("schedulingPolicy", {})
     gang = policy.get("gang")
     topology = (spec.get("schedulingConstraints") or {}).get("topology") or []
     alpha = alpha_version_of(metadata.annotations) if kind == POD_GROUP else None
-    foreign = SYSTEM in (metadata.annotations or ())
+    foreign = SYSTEM_ANNOTATION in (metadata.annotations or ())
     minimum = 1 if gang is None else gang["minCount" if kind == POD_GROUP else "minGroupCount"]
     return Group(
         key=metadata.key,
@@ -190,16 +190,16 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
         created_us=created_us,
         kind=kind,
         foreign=foreign,
-        claims=_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
+        claims=_parse_group_claims(body) if "resourceClaims" in spec else _NO_CLAIMS,
         alpha=None if alpha is None else AlphaOrigin(alpha, "priority" in spec),
         refusal=str(spec.get(REFUSED_BECAUSE, "")),
-        followers=tuple(map(_followers, spec.get(FOLLOWERS, ()))),
-        preference=_preference(spec.get(PREFERS)),
-        task_minimums=tuple(_task_minimums(spec.get(TASK_MINIMUMS))),
+        followers=tuple(map(_parse_followers, spec.get(FOLLOWERS, ()))),
+        preference=_parse_preferred_topology(spec.get(PREFERRED_TOPOLOGY_FIELD)),
+        task_minimums=tuple(_parse_task_minimums(spec.get(TASK_MINIMUMS))),
     )
 
 
-def _task_minimums(terms: object) -> Iterator[tuple[str, int]]:
+def _parse_task_minimums(terms: object) -> Iterator[tuple[str, int]]:
     for term in terms if isinstance(terms, list) else ():
         match term:
             case {"task": str(task), "count": int(count)} if 0 < count < 2**31:
@@ -208,7 +208,7 @@ def _task_minimums(terms: object) -> Iterator[tuple[str, int]]:
                 continue
 
 
-def _preference(term: object) -> Rack | None:
+def _parse_preferred_topology(term: object) -> Rack | None:
     match term:
         case {"key": str(key), "topology": str(topology)}:
             return Rack(key, is_required=False, topology=topology)
@@ -218,26 +218,26 @@ def _preference(term: object) -> Rack | None:
             return None
 
 
-def preference_term(rack: Rack) -> dict[str, str]:
-    """`rack` as the value of `PREFERS`."""
+def encode_preferred_topology(rack: Rack) -> dict[str, str]:
+    """Return `rack` as the value of `PREFERRED_TOPOLOGY_FIELD`."""
     return {"key": rack.key, "topology": rack.topology} if rack.topology else {"key": rack.key}
 
 
-def _followers(term: dict[str, Any]) -> Followers:
-    spec = _pod_spec(term["spec"], "", {}) if "spec" in term else None
+def _parse_followers(term: dict[str, Any]) -> Followers:
+    spec = _parse_pod_spec(term["spec"], "", {}) if "spec" in term else None
     return Followers(term["leader"], term["count"], term.get("topologyKey"), spec)
 
 
-def _group_claims(group: dict[str, Any]) -> GroupClaims:
-    return GroupClaims(claim_entries(group["spec"]), _generated(group.get("status") or {}))
+def _parse_group_claims(group: dict[str, Any]) -> GroupClaims:
+    return GroupClaims(claim_entries(group["spec"]), _parse_generated_claims(group.get("status") or {}))
 
 
-def _generated(status: dict[str, Any]) -> Generated:
+def _parse_generated_claims(status: dict[str, Any]) -> Generated:
     return tuple(generated_claims(status).items())
 
 
 def read_priority_class(raw: msgspec.Raw) -> PriorityClassFacts:
-    body = _plain(raw)
+    body = _decode_json(raw)
     return PriorityClassFacts(
         value=body.get("value", 0),
         global_default=body.get("globalDefault", False),
@@ -246,23 +246,23 @@ def read_priority_class(raw: msgspec.Raw) -> PriorityClassFacts:
 
 
 def read_budget(key: str, raw: msgspec.Raw) -> DisruptionBudget:
-    return budget_of(key, _plain(raw))
+    return parse_budget(key, _decode_json(raw))
 
 
-def run_time(metadata: Metadata) -> int | None:
-    """How long the simulated kubelet lets a Pod run, in microseconds; None: without end."""
+def simulated_run_us(metadata: Metadata) -> int | None:
+    """Return how long the simulated kubelet lets a Pod run; None if it runs without end."""
     seconds = (metadata.annotations or {}).get(RUN_SECONDS)
-    return int(seconds) * SECOND if seconds is not None and can_run_for(seconds) else None
+    return int(seconds) * SECOND if seconds is not None and is_valid_run_seconds(seconds) else None
 
 
-def rack_in(metadata: Metadata) -> Rack | None:
+def topology_request_in(metadata: Metadata) -> Rack | None:
     annotations = metadata.annotations or {}
     if key := annotations.get(REQUIRED_TOPOLOGY):
-        return Rack(key, is_required=True, narrower=preference_in(annotations))
-    return preference_in(annotations)
+        return Rack(key, is_required=True, narrower=preferred_topology_in(annotations))
+    return preferred_topology_in(annotations)
 
 
-def preference_in(annotations: Mapping[str, str]) -> Rack | None:
+def preferred_topology_in(annotations: Mapping[str, str]) -> Rack | None:
     """The topology that a Pod or a job prefers, in the words of Kueue or KAI."""
     if key := annotations.get(PREFERRED_TOPOLOGY):
         return Rack(key, is_required=False)
@@ -282,28 +282,27 @@ _decode_owners = msgspec.json.Decoder(tuple[_OwnerReference, ...]).decode
 
 
 @lru_cache(maxsize=1024)
-def _owners_in(references: bytes, mark: bytes) -> tuple[_OwnerReference, ...]:
-    """None are read unless they contain `mark`. All Pods of an owner have equal `references`."""
+def _parse_owner_references(references: bytes, mark: bytes) -> tuple[_OwnerReference, ...]:
+    """Parse `references` only if they contain `mark`. Cached: all Pods of an owner have equal ones."""
     try:
         return _decode_owners(references) if mark in references else ()
     except msgspec.ValidationError:
         return ()  # releases have stored these without reading them
 
 
-def owning_pod_in(metadata: Metadata) -> str | None:
-    """`Pod.owner`."""
-    for each in _owners_in(bytes(metadata.owner_references), b'"Pod"'):
+def owner_pod_uid(metadata: Metadata) -> str | None:
+    for each in _parse_owner_references(bytes(metadata.owner_references), b'"Pod"'):
         if each.kind == "Pod" and each.api_version == "v1":
             return each.uid
     return None
 
 
-def service_in(metadata: Metadata) -> str | None:
-    """`Pod.service`. A Deployment names its ReplicaSets by its own name and the hash of their template.
+def service_subject_in(metadata: Metadata) -> str | None:
+    """Return `Pod.service`. A ReplicaSet is named for its Deployment and the hash of its template.
 
     The Pods that `why` and `whatif` plan are owned by the Deployment itself.
     """
-    owners = _owners_in(bytes(metadata.owner_references), b'"apps/v1"')
+    owners = _parse_owner_references(bytes(metadata.owner_references), b'"apps/v1"')
     owner = next((each for each in owners if each.controller and each.api_version == "apps/v1"), None)
     if owner is None or owner.kind not in ("Deployment", "ReplicaSet", "StatefulSet"):
         return None
@@ -313,17 +312,16 @@ def service_in(metadata: Metadata) -> str | None:
     return intern(f"{owner.kind}/{metadata.namespace}/{owner.name}")
 
 
-def can_run_for(seconds: str) -> bool:
-    """Whether the annotation says how long a Pod runs."""
+def is_valid_run_seconds(seconds: str) -> bool:
     return _WHOLE_SECONDS.fullmatch(seconds) is not None
 
 
-def moment(text: str | None, otherwise: int) -> int:
-    """The RFC 3339 time `text` in microseconds, `otherwise` where there is none."""
+def parse_time_or(text: str | None, otherwise: int) -> int:
+    """Return the RFC 3339 time `text` in microseconds, or `otherwise` if it is None."""
     return otherwise if text is None else parse_rfc3339(text)
 
 
-class Specs:
+class SpecCache:
     """Reads the specs of Pods. Equal specs, shapes and peers are one object, which saves memory and time."""
 
     def __init__(self) -> None:
@@ -346,24 +344,29 @@ class Specs:
         spec = self._by_bytes.get(key)
         if spec is None:
             if len(self._by_bytes) >= _REMEMBERED_SPECS:
-                self._forget()
-            spec = self._by_bytes[key] = self._labeled(template, metadata.namespace, read_labels(metadata))
+                self._clear_caches()
+            spec = self._by_bytes[key] = self._spec_with_labels(
+                template, metadata.namespace, read_labels(metadata)
+            )
         return spec
 
-    def _labeled(self, template: bytes, namespace: str, labels: dict[str, str]) -> SchedulingSpec:
-        """Pods of Indexed Jobs and StatefulSets differ in a label. That changes their shape only if they have
-        rules about other Pods."""
+    def _spec_with_labels(self, template: bytes, namespace: str, labels: dict[str, str]) -> SchedulingSpec:
+        """Return the spec of `template` for a Pod with this namespace and these labels.
+
+        Pods of Indexed Jobs and StatefulSets differ in a label. That changes their shape only if they have
+        rules about other Pods.
+        """
         alike = self._by_template.get(template)
         if alike is None:
-            alike = self._by_template[template] = self.shared(read_template(template))
+            alike = self._by_template[template] = self.intern_spec(read_template(template))
         if alike.shape.peer is not None:
-            return self.shared(_pod_spec(_plain(template), namespace, labels))
+            return self.intern_spec(_parse_pod_spec(_decode_json(template), namespace, labels))
         pairs = sorted(labels.items())
         peer = Peer(namespace=intern(namespace), labels=tuple(map(self._labels.setdefault, pairs, pairs)))
         spec = replace(alike, peer=self._peers.setdefault(peer, peer))
         return self._specs.setdefault(spec, spec)
 
-    def shared(self, spec: SchedulingSpec) -> SchedulingSpec:
+    def intern_spec(self, spec: SchedulingSpec) -> SchedulingSpec:
         """The first spec that was equal to `spec`, with the first equal shape and peer."""
         known = self._specs.get(spec)
         if known is None:
@@ -373,7 +376,7 @@ class Specs:
             self._specs[known] = known
         return known
 
-    def _forget(self) -> None:
+    def _clear_caches(self) -> None:
         """Clear the caches: most Pods in them may not exist any more."""
         for known in (
             self._shapes,
@@ -387,8 +390,8 @@ class Specs:
 
 
 def read_template(template: bytes) -> SchedulingSpec:
-    """What the `spec` in `template` says for a Pod without namespace and labels."""
-    return _pod_spec(_plain(template), "", {})
+    """Parse the `spec` in `template`, for a Pod without namespace and labels."""
+    return _parse_pod_spec(_decode_json(template), "", {})
 
 
 def read_labels(metadata: Metadata) -> dict[str, str]:
@@ -399,13 +402,13 @@ def read_labels(metadata: Metadata) -> dict[str, str]:
         raise CorruptLog(f"not labels: {error}") from error
 
 
-def read_namespace(raw: msgspec.Raw) -> dict[str, str]:
+def read_namespace_labels(raw: msgspec.Raw) -> dict[str, str]:
     """The labels of the Namespace in `raw`, without that of its name, sorted."""
     labels = read_labels(read_metadata(raw))
     return {key: value for key, value in sorted(labels.items()) if key != NAME_LABEL}
 
 
-def _pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]) -> SchedulingSpec:
+def _parse_pod_spec(spec: dict[str, Any], namespace: str, labels: dict[str, str]) -> SchedulingSpec:
     seconds = spec.get("activeDeadlineSeconds")
     deadline_s = seconds if type(seconds) is int and 0 < seconds < 2**31 else None
     return SchedulingSpec(
@@ -431,14 +434,14 @@ def _extended_requests(spec: dict[str, Any]) -> Iterator[ContainerRequest]:
         ends_early = place < len(first) and not is_sidecar(container)
         amounts = amounts_of(requests)
         for rank, name in enumerate(sorted(requests)):
-            if "/" in name and (amount := min(amounts.get(name, 0), _MOST_DEVICES)):
+            if "/" in name and (amount := min(amounts.get(name, 0), _MAX_DEVICES)):
                 yield ContainerRequest(container.get("name") or "", place, rank, name, amount, ends_early)
 
 
-def _plain(raw: msgspec.Raw | bytes) -> dict[str, Any]:
+def _decode_json(raw: msgspec.Raw | bytes) -> dict[str, Any]:
     body: dict[str, Any] = msgspec.json.decode(raw)
     return body
 
 
 MANIFESTS_AT_A_TIME = 500
-"""How many manifests of a list are in memory at the same time."""
+"""The number of manifests of a list that are in memory at the same time."""

@@ -1,4 +1,4 @@
-"""The time limits that Jobs and Kueue's Workloads set, kept up to date as these objects change.
+"""The time limits that Jobs and Kueue's Workloads set, updated as these objects change.
 
 `deadlines` has the rules by which their owners count them.
 """
@@ -22,10 +22,10 @@ class Limit(NamedTuple):
     seconds: int
 
 
-def limit_of_job(objects: ReadObjects, key: str) -> tuple[int | None, int] | None:
+def job_time_limit(objects: ReadObjects, key: str) -> tuple[int | None, int] | None:
     """The start time of a Job, if it has one, and its deadline in seconds; None if it has no deadline."""
     found = objects.get(_JOBS, {}).get(key)
-    return None if found is None else _limit_of_job(found.body)
+    return None if found is None else _parse_job_limit(found.body)
 
 
 class TimeLimits:
@@ -40,18 +40,18 @@ class TimeLimits:
             self.note(_WORKLOADS, key, None, found)
 
     def note(self, kind: str, key: str, before: ReadObject | None, after: ReadObject | None) -> None:
-        """An object of any kind has changed. None stands for one that is not there."""
+        """Update the limits after an object of any kind has changed. None stands for a missing object."""
         if kind == _JOBS:
-            if (before and _limit_of_job(before.body)) != (after and _limit_of_job(after.body)):
+            if (before and _parse_job_limit(before.body)) != (after and _parse_job_limit(after.body)):
                 self.revision = object()
         elif kind == _WORKLOADS:
-            limit = None if after is None else _limit_of_workload(after.body)
+            limit = None if after is None else _parse_workload_limit(after.body)
             if limit != self._workloads.pop(key, None):
                 self.revision, self._by_subject = object(), None
             if limit is not None:
                 self._workloads[key] = limit
 
-    def of_workloads(self) -> dict[str, Limit]:
+    def workload_limits(self) -> dict[str, Limit]:
         """The limit of each Workload, under the subject of its gang and under the subjects of its owners."""
         if self._by_subject is None:
             self._by_subject = limits = {}
@@ -67,39 +67,39 @@ class TimeLimits:
 _Seconds = Annotated[int, msgspec.Meta(ge=0, lt=2**31)]
 
 
-class _Part(msgspec.Struct, frozen=True, gc=False, rename="camel"):
+class _CamelStruct(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     pass
 
 
-class _Owner(_Part, frozen=True):
+class _Owner(_CamelStruct, frozen=True):
     kind: str
     name: str
 
 
-class _Metadata(_Part, frozen=True):
+class _Metadata(_CamelStruct, frozen=True):
     owner_references: tuple[_Owner, ...] = ()
 
 
-class _Spec(_Part, frozen=True):
+class _Spec(_CamelStruct, frozen=True):
     active_deadline_seconds: _Seconds | None = None
     maximum_execution_time_seconds: _Seconds | None = None
     suspend: bool = False
 
 
-class _Condition(_Part, frozen=True):
+class _Condition(_CamelStruct, frozen=True):
     last_transition_time: str = ""
     status: str = ""
     type: str = ""
 
 
-class _Status(_Part, frozen=True):
+class _Status(_CamelStruct, frozen=True):
     accumulated_past_execution_time_seconds: _Seconds = 0
     accumulated_past_exexcution_time_seconds: _Seconds = 0  # as v1beta1 spells it
     conditions: tuple[_Condition, ...] = ()
     start_time: str | None = None
 
 
-class _Object(_Part, frozen=True):
+class _Object(_CamelStruct, frozen=True):
     metadata: _Metadata = _Metadata()
     spec: _Spec = _Spec()
     status: _Status = _Status()
@@ -109,7 +109,7 @@ _decode: Final = msgspec.json.Decoder(_Object).decode
 
 
 @lru_cache(maxsize=4096)
-def _limit_of_job(body: bytes) -> tuple[int | None, int] | None:
+def _parse_job_limit(body: bytes) -> tuple[int | None, int] | None:
     """The start time of a Job and its deadline in seconds; None if it has no deadline or is suspended."""
     if b"activeDeadlineSeconds" not in body:
         return None
@@ -123,7 +123,7 @@ def _limit_of_job(body: bytes) -> tuple[int | None, int] | None:
 
 
 @lru_cache(maxsize=4096)
-def _limit_of_workload(body: bytes) -> tuple[Limit, tuple[_Owner, ...]] | None:
+def _parse_workload_limit(body: bytes) -> tuple[Limit, tuple[_Owner, ...]] | None:
     """The limit and the owners of a Workload; None unless it has a limit, is admitted and is unfinished."""
     if b"maximumExecutionTimeSeconds" not in body:
         return None

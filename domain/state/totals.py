@@ -10,7 +10,7 @@ from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.state import State
 
-MOST_NOT_OFFERED: Final = 16
+MAX_NOT_OFFERED: Final = 16
 """A Pod can request thousands of invented resources."""
 
 _NOT_EXTENDED: Final = (PODS, EPHEMERAL_STORAGE, "storage")
@@ -44,10 +44,10 @@ class Totals(msgspec.Struct, frozen=True, array_like=True):
 def totals_of(state: State) -> Totals:
     """The totals of `state`, with all extended resources that a node has or a DeviceClass serves."""
     nodes = state.nodes.totals()
-    waiting, pods = _requested(state)
+    waiting, pods = _sum_pending_requests(state)
     offered = {*nodes, *filter(state.devices.class_for, waiting)}
-    names = sorted(filter(is_extended, offered))
-    others = sorted(filter(is_extended, waiting.keys() - offered), key=scarce_first)
+    names = sorted(filter(is_extended_resource, offered))
+    others = sorted(filter(is_extended_resource, waiting.keys() - offered), key=scarce_first)
     return Totals(
         resources={
             name: Amounts(*nodes.get(name, (0, 0)), waiting.get(name, 0)) for name in (CPU, MEMORY, *names)
@@ -56,29 +56,29 @@ def totals_of(state: State) -> Totals:
         gangs_waiting=sum(not entity.is_pod for entity in state.queue.entities.values()),
         pods_running=sum(state.bound_priorities.values()),
         pods_waiting=pods,
-        not_offered={name: waiting[name] for name in others[:MOST_NOT_OFFERED]},
+        not_offered={name: waiting[name] for name in others[:MAX_NOT_OFFERED]},
     )
 
 
-def is_extended(resource: str) -> bool:
+def is_extended_resource(resource: str) -> bool:
     """Whether `resource` is one that devices offer, such as `nvidia.com/gpu`."""
     return resource not in (CPU, MEMORY, *_NOT_EXTENDED) and not resource.startswith(_NOT_EXTENDED_PREFIXES)
 
 
-def _requested(state: State) -> tuple[dict[str, int], int]:
-    """What all pending Pods request together, by resource, and how many there are."""
+def _sum_pending_requests(state: State) -> tuple[dict[str, int], int]:
+    """Return the summed requests of all pending Pods, by resource, and the number of these Pods."""
     requested: dict[str, int] = {}
     pods = 0
     waiting = (pod.spec for entity in state.queue.entities.values() for pod in state.pending_of(entity))
-    for spec, count in _runs(waiting):
+    for spec, count in _run_lengths(waiting):
         pods += count
         for resource, amount in spec.shape.requests:
             requested[resource] = requested.get(resource, 0) + count * int(amount)
     return requested, pods
 
 
-def _runs(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[SchedulingSpec, int]]:
-    """Each of `specs`, and how often it comes in a row: Pods of one gang share one."""
+def _run_lengths(specs: Iterator[SchedulingSpec]) -> Iterator[tuple[SchedulingSpec, int]]:
+    """Yield each spec with the number of times that it comes in a row: Pods of one gang share one."""
     last, count = None, 0
     for spec in specs:
         if spec is last:
@@ -95,4 +95,4 @@ def _running_gangs(state: State) -> Iterator[str]:
     """The names of the groups that have Pods on nodes; of a tree, that of its root."""
     for group, members in state.members.items():
         if members.bound:
-            yield group if state.forest.is_alone(group) else state.forest.entity_name(group)
+            yield group if state.forest.has_no_parent(group) else state.forest.entity_name(group)

@@ -1,4 +1,4 @@
-"""Which kinds must be read to evaluate the volumes and devices of a Pod in an observed cluster.
+"""The kinds that must be read to evaluate the volumes and devices of a Pod in an observed cluster.
 
 A dump does not say what it leaves out. So an object that the State lacks may well exist. Then the cycle
 leaves out the volumes or the devices of the Pod. A refusal is still true, but a fit proves nothing.
@@ -23,29 +23,29 @@ from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeClaimFacts
 
 
-def judged_claimant(state: State, pod: Pod) -> Claimant:
-    """What `pod` claims, without the volumes or devices that cannot be evaluated. A bound Pod keeps all."""
+def evaluable_claimant(state: State, pod: Pod) -> Claimant:
+    """Return the claims of `pod` without those that cannot be evaluated; all of them for a bound Pod."""
     claimant = state.claimant(pod)
     if state.observed is None or (pod.node is not None and pod.assumed is None):
         return claimant
-    if any(unread_for_volumes(state, pod)):
+    if any(unread_volume_kinds(state, pod)):
         claimant = claimant._replace(volumes=None)
-    if any(unread_for_devices(state, pod)):
+    if any(unread_device_kinds(state, pod)):
         claimant = claimant._replace(entries=(), generated=(), extended=(), group=None)
     return claimant
 
 
-def unread_for_volumes(state: State, pod: Pod) -> Iterator[Kind]:
+def unread_volume_kinds(state: State, pod: Pod) -> Iterator[Kind]:
     """The kinds that are missing to evaluate the volumes of `pod`. They can repeat."""
     for key in () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key):
         if (claim := state.volumes.claims.get(key)) is not None:
-            yield from _unread_for_claim(state, pod, claim)
+            yield from _unread_kinds_for_claim(state, pod, claim)
         elif _may_be_unread(state, pod, PERSISTENT_VOLUME_CLAIM, key):
             yield PERSISTENT_VOLUME_CLAIM
-            yield from never_read(state, PERSISTENT_VOLUME, STORAGE_CLASS)
+            yield from never_read_kinds(state, PERSISTENT_VOLUME, STORAGE_CLASS)
 
 
-def _unread_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> Iterator[Kind]:
+def _unread_kinds_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> Iterator[Kind]:
     if claim.is_bound:
         if claim.phase != "Lost" and state.volumes.volume_of(claim) is None:
             yield PERSISTENT_VOLUME
@@ -54,10 +54,10 @@ def _unread_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> Iterat
         if name and _may_be_unread(state, pod, STORAGE_CLASS, name):
             yield STORAGE_CLASS
     elif storage_class.waits_for_consumer and not storage_class.provisions:
-        yield from never_read(state, PERSISTENT_VOLUME)
+        yield from never_read_kinds(state, PERSISTENT_VOLUME)
 
 
-def unread_for_devices(state: State, pod: Pod) -> Iterator[Kind]:
+def unread_device_kinds(state: State, pod: Pod) -> Iterator[Kind]:
     """The kinds that are missing to evaluate the devices of `pod`. They can repeat."""
     claimant = state.claimant(pod)
     made = claimant.claim_names()
@@ -68,16 +68,16 @@ def unread_for_devices(state: State, pod: Pod) -> Iterator[Kind]:
         elif entry.name not in made and _may_be_unread(
             state, pod, RESOURCE_CLAIM_TEMPLATE, f"{pod.namespace}/{entry.template}"
         ):
-            yield from never_read(state, RESOURCE_CLAIM)
+            yield from never_read_kinds(state, RESOURCE_CLAIM)
             yield RESOURCE_CLAIM_TEMPLATE
     if claimant.entries or claimant.extended:
-        yield from never_read(state, RESOURCE_SLICE, DEVICE_CLASS)
+        yield from never_read_kinds(state, RESOURCE_SLICE, DEVICE_CLASS)
         if state.devices.not_understood:
             yield RESOURCE_SLICE
 
 
-def never_read(state: State, *kinds: Kind) -> list[Kind]:
-    """Those of `kinds` which were not listed, and of which the State has never had an object."""
+def never_read_kinds(state: State, *kinds: Kind) -> list[Kind]:
+    """Return the `kinds` that were not listed, and of which the State has never had an object."""
     return [kind for kind in kinds if kind.name not in state.other_objects and not _is_listed(state, kind)]
 
 
@@ -94,7 +94,7 @@ def _may_be_unread(state: State, pod: Pod, kind: Kind, key: str) -> bool:
     namespace, _, name = key.rpartition("/")
     if _is_listed(state, kind, namespace):
         return False
-    if never_read(state, kind):
+    if never_read_kinds(state, kind):
         return True
     objects = state.other_objects[kind.name]
     is_reported = pod.condition is not None and f'"{name}" not found' in pod.condition.message

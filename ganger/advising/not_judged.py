@@ -114,7 +114,7 @@ def unread_fields(
     from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
     from ganger.domain.workloads.foreign.volcano import MINIMUM_OF_TASKS
 
-    root = None if group is None else state.forest.chain(group.kind, group.key).root
+    root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     found = list(manifest_of(root)["spec"].get("notJudged", ())) if root is not None and root.foreign else []
     for pod in pods:
         system = adapter_with_scheduler(pod.spec.scheduler)
@@ -128,11 +128,11 @@ def topology_alias(state: State, system: "Adapter | None", group: Group | None) 
     """A level of topology in the tree of `group` that no node has as a label, if `system` has aliases."""
     if system is None or group is None or not system.topology_aliases:
         return None
-    root = state.forest.chain(group.kind, group.key).root or group
+    root = state.forest.ancestor_chain(group.kind, group.key).root or group
     keys = {
         each.topology_key
         for leaf in state.forest.tree(root).leaves()
-        for each in state.forest.chain(leaf.group.kind, leaf.group.key).groups
+        for each in state.forest.ancestor_chain(leaf.group.kind, leaf.group.key).groups
         if each.topology_key is not None
     }
     labels = [state.nodes.facts(name).labels for name in state.nodes.names()] if keys else []

@@ -8,7 +8,7 @@ from ganger.domain.log.events import VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.kept.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
 
@@ -93,7 +93,7 @@ def system_of(cluster: HasManifests, group: Group | None) -> "Adapter | None":
         return None
     from ganger.domain.workloads.foreign.registry import adapter_of
 
-    return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM])
+    return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM_ANNOTATION])
 
 
 def is_labelled(cluster: HasManifests, group: Group) -> bool:

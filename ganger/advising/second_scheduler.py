@@ -113,7 +113,7 @@ class SecondScheduler:
             return None
         state = self.state
         kind, _, key = verdict.subject.partition("/")
-        entity = state.entity_of(state.pods[key]) if kind == "Pod" else state.entity_with(kind, key)
+        entity = state.entity_of(state.pods[key]) if kind == "Pod" else state.entity_of_group(kind, key)
         if entity is None or not self._begins_attempt(entity, verdict):
             return None
         return self._on_refusal(entity)

@@ -26,7 +26,7 @@ from ganger.domain.nodes.plugins.claims import (
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import never_read
+from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.workloads.controllers.unlisted_capacity import listed_resources, resources_in_use
 
 _BEFORE_REASONS = "nodes are available: "
@@ -160,7 +160,10 @@ def _in_common_form(message: str) -> str:
 def unread_behind(state: State, reason: str) -> list[Kind]:
     """The kinds that the cluster has, as `reason` shows, and that were not read."""
     return [
-        kind for text, kinds in _KINDS_BEHIND.items() if text in reason for kind in never_read(state, *kinds)
+        kind
+        for text, kinds in _KINDS_BEHIND.items()
+        if text in reason
+        for kind in never_read_kinds(state, *kinds)
     ]
 
 

@@ -7,7 +7,7 @@ from ganger.domain.kube.kinds import NODE, RESOURCE_CLAIM, RESOURCE_SLICE, Kind
 from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import never_read, unread_for_devices, unread_for_volumes
+from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.domain.workloads.read_scope import forbidden_resources, is_forbidden
 
@@ -16,8 +16,8 @@ _IF_STARTED: Final = ", unless it has only just started"
 
 def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
     """The kinds that are missing to be sure that `pods` of an observed cluster fit, each once."""
-    found = [kind for pod in pods for kind in unread_for_volumes(state, pod)]
-    found += [kind for pod in pods for kind in unread_for_devices(state, pod)]
+    found = [kind for pod in pods for kind in unread_volume_kinds(state, pod)]
+    found += [kind for pod in pods for kind in unread_device_kinds(state, pod)]
     if (
         RESOURCE_CLAIM not in found
         and any(needs_devices(state, pod) for pod in pods)
@@ -75,12 +75,12 @@ def about_unread(state: State, kinds: Sequence[Kind]) -> str:
 
 
 def needs_devices(state: State, pod: Pod) -> bool:
-    return bool(pod.spec.entries or state.served_by_devices(pod.spec))
+    return bool(pod.spec.entries or state.requests_served_by_devices(pod.spec))
 
 
 def _has_unread_allocations(state: State) -> bool:
     """Whether Pods on nodes have claims that were not read, so that their devices seem to be free."""
-    no_claims = never_read(state, RESOURCE_CLAIM)
+    no_claims = never_read_kinds(state, RESOURCE_CLAIM)
     for pod in state.pods.values():
         if needs_devices(state, pod) and state.stage_of(pod) is PodStage.BOUND:
             names = state.claimant(pod).claim_names().values()

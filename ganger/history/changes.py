@@ -7,8 +7,8 @@ from typing import Any
 
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.budgets import Counted
-from ganger.domain.state.conditions import pod_messages, reports_incomplete
+from ganger.domain.state.budgets import BudgetCounts
+from ganger.domain.state.conditions import is_incomplete_condition_due, pod_condition_messages
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -42,7 +42,7 @@ class Remembered:
     """What a State has about an object, with its computed counts."""
 
     record: Visible
-    count: Counted | None
+    count: BudgetCounts | None
 
 
 @dataclass(frozen=True)
@@ -114,9 +114,9 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
     match event.payload:
         case ev.GroupAttempted() as attempt:
             found = [_split(group.group) for group in attempt.groups]
-            found += [(POD, pod) for pods, _, _ in pod_messages(attempt) for pod in pods]
+            found += [(POD, pod) for pods, _, _ in pod_condition_messages(attempt) for pod in pods]
         case ev.PodEvicted(pod=pod, group=group):
-            above = () if group is None else state.root_of(group).groups
+            above = () if group is None else state.chain_to_root(group).groups
             found = [(POD, pod), *((each.kind, each.key) for each in above)]
         case (
             ev.PodBound(pod=pod)
@@ -148,7 +148,7 @@ def _that_have_reported(state: State, kind: str, key: str, at: int) -> Iterator[
     """The Pods below a group that have reported that their tree is incomplete."""
     for leaf in state.leaves_of(kind, key):
         entity = state.queue.entities.get(state.forest.entity_name(leaf))
-        if entity is not None and reports_incomplete(entity, at):
+        if entity is not None and is_incomplete_condition_due(entity, at):
             yield from state.members_of(leaf).pending
 
 

@@ -13,7 +13,7 @@ from ganger.domain.findings.phrase import Ref, sees_all
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import PodGroupAdded
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.worker.cluster import Cluster
 
 _GROUP_IN_TEXT: Final = re.compile(
@@ -70,5 +70,5 @@ class GroupTitles:
         added = EVENT_READER.decode_event(stored.type, stored.line).payload
         assert isinstance(added, PodGroupAdded)
         metadata = msgspec.json.decode(added.object)["metadata"]
-        adapter = adapter_of((metadata.get("annotations") or {}).get(SYSTEM, ""))
+        adapter = adapter_of((metadata.get("annotations") or {}).get(SYSTEM_ANNOTATION, ""))
         return _Origin(min(adapter.kinds)[1], owner_of(metadata)) if adapter and adapter.kinds else None

@@ -77,7 +77,7 @@ def events_below(log: EventLog, composite: str, until: int) -> Iterator[StoredEv
             added = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(added, ev.Added)
             group = read_group(added.object, kind, arrival=0, created_us=0)
-            siblings = children.setdefault(f"{COMPOSITE_POD_GROUP.name}/{group.above}", {})
+            siblings = children.setdefault(f"{COMPOSITE_POD_GROUP.name}/{group.parent_key}", {})
             siblings.setdefault(f"{kind}/{added.key}", set()).add(stored.position)
     parents = [composite]
     for each in parents:

@@ -76,7 +76,7 @@ def wait_in(state: State, record: Pod | Group) -> WaitInState | None:
     if since is None:
         return None
     entity = (
-        state.entity_of(record) if isinstance(record, Pod) else state.entity_with(record.kind, record.key)
+        state.entity_of(record) if isinstance(record, Pod) else state.entity_of_group(record.kind, record.key)
     )
     contention = None if entity is None else contention_of(state, entity)
     if entity is None or contention is None:

@@ -18,7 +18,7 @@ from ganger.domain.kube.times import LATEST
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import read_node
-from ganger.domain.state.totals import is_extended
+from ganger.domain.state.totals import is_extended_resource
 from ganger.plan.load import CannotPlan, Load, Node
 from ganger.simulate.traces import node_manifest, without_limits
 
@@ -150,7 +150,9 @@ def _selected_labels(load: Load) -> Iterator[str]:
 
 def _kind(node: NodeFacts, selected: list[str]) -> Hashable:
     has = {name: int(amount) for name, amount in node.allocatable.items()}
-    devices = tuple(sorted((name, amount) for name, amount in has.items() if amount and is_extended(name)))
+    devices = tuple(
+        sorted((name, amount) for name, amount in has.items() if amount and is_extended_resource(name))
+    )
     memory_gib = (has.get(MEMORY, 0) + 2**29) >> 30  # equal machines report a few KiB more or less
     labels = tuple(map(node.labels.get, selected))
     return has.get(CPU), memory_gib, devices, node.taints, node.unschedulable, labels

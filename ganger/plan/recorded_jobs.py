@@ -129,7 +129,7 @@ class RecordedJobs:
             needs=needs,
             later=_counted(self._pods(each, numbers, each.ready_us - complete) for each in later),
             groups=tuple(
-                Group(template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.above}"), group.uid)
+                Group(template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.parent_key}"), group.uid)
                 for group, template in groups.values()
             ),
         )

@@ -15,17 +15,17 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state import objects
-from ganger.domain.state.deadlines import longest_run
+from ganger.domain.state.deadlines import max_run_seconds
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import (
     FOLLOWERS,
     KAI_PREFERRED,
     PREFERRED_TOPOLOGY,
     REQUIRED_TOPOLOGY,
-    SYSTEM,
-    moment,
+    SYSTEM_ANNOTATION,
+    parse_time_or,
 )
-from ganger.domain.state.totals import is_extended
+from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.history.times.moments import Moment
@@ -160,13 +160,13 @@ class LoadReading:
     def _note_job(self, life: RecordedPod) -> None:
         """Its job and its deadline can change until the Pod has gone, since objects arrive in any order."""
         life.job = self._tracker.id_of(life.pod) or life.job
-        life.limit_s = longest_run(self._state, life.pod) or life.limit_s
+        life.limit_s = max_run_seconds(self._state, life.pod) or life.limit_s
 
     def _note_groups(self, life: RecordedPod, key: str) -> None:
-        life.group, chain = key, self._state.root_of(key)
+        life.group, chain = key, self._state.chain_to_root(key)
         if chain.root is not None:
             life.groups = tuple((each, self._group_template(each)) for each in reversed(chain.groups))
-            if self._state.forest.ready(root := chain.groups[-1]):
+            if self._state.forest.has_quorum(root := chain.groups[-1]):
                 self._complete.add(root.uid)
             if (followers := chain.groups[0].followers_of(life.pod)) is not None:
                 life.leads_in = followers.topology_key
@@ -186,7 +186,7 @@ class LoadReading:
             manifest = self._cluster.manifest_at(group.manifest)
             manifest["metadata"].pop("labels", None)
             self._group_templates[group.manifest] = self._templates.of(
-                manifest, without=_NOT_OF_A_GROUP, notes=(SYSTEM,)
+                manifest, without=_NOT_OF_A_GROUP, notes=(SYSTEM_ANNOTATION,)
             )
         return self._group_templates[group.manifest]
 
@@ -348,7 +348,7 @@ def _usual(versions: list[_Version], end: int) -> _Version:
         if (facts := version.facts) is None:
             return ()
         in_service = not facts.unschedulable and all(map(may_be_tolerated, facts.taints))
-        has_devices = any(amount and is_extended(name) for name, amount in facts.allocatable.items())
+        has_devices = any(amount and is_extended_resource(name) for name, amount in facts.allocatable.items())
         is_wanted = all(each.effect != "PreferNoSchedule" for each in facts.taints)  # as by an autoscaler
         return in_service, has_devices, is_wanted, until - version.at
 
@@ -407,7 +407,7 @@ class RecordedQueues:
             spec.get("nodeLabels", ()), (x.get("nodeLabel") for x in spec.get("levels", ()))
         )
         manifest["metadata"] = {name: metadata[name] for name in ("name", "namespace") if name in metadata}
-        self._note(_KINDS[kind], key, manifest, moment(metadata.get("creationTimestamp"), 0))
+        self._note(_KINDS[kind], key, manifest, parse_time_or(metadata.get("creationTimestamp"), 0))
 
     def _namespace(self, name: str) -> None:
         labels = {

@@ -31,9 +31,9 @@ from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.backoff import backoff_us
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.state.pre_bind import next_timeout
-from ganger.domain.state.queue import Asks, Entity, Lane, LastOutcome
-from ganger.domain.state.queueing_hints import is_constrained
+from ganger.domain.state.pre_bind import next_bind_deadline
+from ganger.domain.state.queue import Entity, Lane, LastOutcome, RefusedRequest
+from ganger.domain.state.queueing_hints import has_topology_constraint
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.requeueing import repeat_refusal
@@ -112,7 +112,7 @@ class Refusal(NamedTuple):
     """`entity` gets no nodes for its pending `pods`."""
 
     entity: Entity
-    asks: Asks
+    asks: RefusedRequest
     pods: Sequence[Pod]
 
 
@@ -120,7 +120,7 @@ class Refusal(NamedTuple):
 class _Line:
     """`entities` are in their order. The line was refused `times`, of which each has `counted` some."""
 
-    asks: Asks
+    asks: RefusedRequest
     entities: deque[Entity] = field(default_factory=deque)
     times: int = 0
     counted: dict[str, int] = field(default_factory=dict)
@@ -205,8 +205,8 @@ class EqualEntities:
         queue.drop(line.entities[0].name)
 
         def turn(entity: Entity) -> tuple[Any, ...]:
-            is_early = queue.lane(entity, now) is not Lane.ACTIVE
-            return is_early, entity.due_us if is_early else 0, entity.order()
+            is_early = queue.lane_of(entity, now) is not Lane.ACTIVE
+            return is_early, entity.due_us if is_early else 0, entity.sort_key()
 
         return (other := queue.first_due(now)) is None or turn(last) < turn(other)
 
@@ -223,7 +223,7 @@ class EqualEntities:
             and _have_one_peer(pods) == _have_one_peer(own_pods)
         )
 
-    def _may_stand_in_a_line(self, entity: Entity, asks: Asks) -> bool:
+    def _may_stand_in_a_line(self, entity: Entity, asks: RefusedRequest) -> bool:
         """It must be a Pod or a PodGroup, whose backoff grows no more."""
         config = self._state.config
         now, later = (
@@ -232,7 +232,7 @@ class EqualEntities:
         )
         return now == later and not entity.is_short and (entity.is_pod or entity.kind == POD_GROUP)
 
-    def _join(self, first: Entity, entity: Entity, asks: Asks) -> None:
+    def _join(self, first: Entity, entity: Entity, asks: RefusedRequest) -> None:
         """Put the line of `entity` behind that of `first`. The entities of the shorter line move."""
         front, back = (self._line_of.get(each.name) or self._alone(each, asks) for each in (first, entity))
         self._state.queue.drop(entity.name)
@@ -245,13 +245,13 @@ class EqualEntities:
         else:
             back.entities.extendleft(reversed(front.entities))
 
-    def _alone(self, entity: Entity, asks: Asks) -> _Line:
+    def _alone(self, entity: Entity, asks: RefusedRequest) -> _Line:
         line = self._line_of[entity.name] = _Line(asks, deque([entity]), counted={entity.name: 0})
         return line
 
 
 def _have_one_peer(pods: Sequence[Pod]) -> bool:
-    """The one input of `change_that_helps` that `Asks` leaves out."""
+    """The one input of `helpful_change_kind` that `RefusedRequest` leaves out."""
     return len({pod.spec.peer for pod in pods}) <= 1
 
 
@@ -313,7 +313,7 @@ class SkippingWorker(Worker):
         decision = decide(state, now)
         if decision is None:
             return False
-        decisions, events = self.limits.decisions if state.queue.several_due else 1, self.limits.events
+        decisions, events = self.limits.decisions if state.queue.has_several_due else 1, self.limits.events
         while decision is not None:
             events -= len(self.cluster.commit(decision))
             decisions -= 1
@@ -331,7 +331,7 @@ class SkippingWorker(Worker):
         entity = state.queue.first_due(now)
         if entity is None:
             return False
-        several_due = state.queue.several_due or self.equal.leads(entity)
+        several_due = state.queue.has_several_due or self.equal.leads(entity)
         decisions, events = self.limits.decisions if several_due else 1, self.limits.events
         may_fit = _bound(state)
         while entity is not None:
@@ -351,7 +351,7 @@ class SkippingWorker(Worker):
 
     def _is_calm(self) -> bool:
         """Whether nothing would happen between this run of decisions and the next."""
-        due = earliest(self.next_end(), next_timeout(self.cluster.state))
+        due = earliest(self.next_end(), next_bind_deadline(self.cluster.state))
         is_due = due is not None and due <= self.cluster.clock.now()
         return not (is_due or self._controllers.has_work or self._has_writes())
 
@@ -365,16 +365,14 @@ class SkippingWorker(Worker):
 
 def _bound(state: State) -> Callable[[Demand], bool]:
     """`CapacityBound.may_fit`, which keeps its answers until a node or a Pod on a node changes."""
-    return state.remembered(
-        _bound, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit)
-    )
+    return state.cached(_bound, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit))
 
 
 def _certain_refusal(state: State, entity: Entity, may_fit: Callable[[Demand], bool]) -> Refusal | None:
     """The refusal that an attempt of `entity` would repeat; None if only an attempt can tell."""
     if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:
         return None
-    pods, asks = list(state.pending_of(entity)), state.queue.last_asks(entity)
+    pods, asks = list(state.pending_of(entity)), state.queue.last_request(entity)
     if asks.demand is None and _can_only_be_refused(state, entity, pods):
         asks = asks._replace(demand=demand_of(state, entity))
     if asks.demand is None or state.has_claims(pods) or may_fit(asks.demand):
@@ -390,4 +388,4 @@ def _can_only_be_refused(state: State, entity: Entity, pods: Sequence[Pod]) -> b
         return True
     root = state.tree_of(entity).group
     # A group can free its own claims. Running members in no domain, or in several, are an error.
-    return not root.entries and not (state.has_bound(root) and is_constrained(state, entity))
+    return not root.entries and not (state.has_bound_pods(root) and has_topology_constraint(state, entity))

@@ -204,7 +204,7 @@ class Running(JobController[_Active]):
         """Whether nothing will come or end any more, while Pods wait that had a node in the record."""
         if not (self._all_have_come and self._nodes.can_come_back) or self._skipping.next_end() is not None:
             return False
-        return bool(self.owed) and self._state.queue.next_due() is None
+        return bool(self.owed) and self._state.queue.next_due_time() is None
 
     def _has_writes(self) -> bool:
         return bool(self._victims or self._next or self._shrunk)
@@ -330,7 +330,7 @@ class Running(JobController[_Active]):
             self._chosen.add(str(pod.node))
             if pods.is_measured and pods.run_us is not None and pods.node is None:
                 # The annotation and the start time have whole seconds, which would shorten a short job.
-                self._state.pod_to_change(key).run_us = pods.run_us + now % SECOND
+                self._state.writable_pod(key).run_us = pods.run_us + now % SECOND
             if job.job.workload is None or not job.job.workload.starts_together:
                 self._skipping.start_at_once(pod, self._highest_priority)
         self.owed.settle(key, now)
@@ -349,12 +349,12 @@ class Running(JobController[_Active]):
         state, now = self._state, self._clock.now()
         if active.on_nodes < active.needs:
             if active.pods[key].node is None:
-                state.pod_to_change(key).run_us = None
+                state.writable_pod(key).run_us = None
             return
         for other, pods in active.pods.items():
             pod = state.pods.get(other)
             if pod and pod.node and not pod.terminal and pod.run_us is None and pods.run_us is not None:
-                state.pod_to_change(other).run_us = now + pods.run_us - (pod.started_us or now - now % SECOND)
+                state.writable_pod(other).run_us = now + pods.run_us - (pod.started_us or now - now % SECOND)
                 if pod.started_us is not None:  # the kubelet plans its end at the next event
                     self._next.append(report_of_start(other, pod.started_us))
 

@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import amounts_of
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import moment, read_template
+from ganger.domain.state.stored_manifests import parse_time_or, read_template
 from ganger.domain.workloads.creation.as_created import with_policies
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.reader import JobReader, Progress
@@ -119,7 +119,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         self.ended = None if end is None else self.ended or seen.when(end.since or None)
         status = msgspec.convert(manifest.get("status") or {}, _Status)
         if self.ran is None and (facts.succeeded or (facts.manager and facts.says(Progress.RUNS))):
-            self.ran = moment(status.start_time, self.created)
+            self.ran = parse_time_or(status.start_time, self.created)
         self.local_queue = (manifest["metadata"].get("labels") or {}).get(_QUEUE_LABEL, "")
         self.hold(bool(facts.suspended) and reader.can_be_queued, seen, status.since("Suspended", "False"))
         if end is not None:
@@ -216,7 +216,7 @@ class _Status(_Read, frozen=True):
         """None if the condition has another status. One without a time is as new as can be."""
         for each in self.conditions:
             if each.type == name and each.status == status:
-                return moment(each.last_transition_time, 2**62)
+                return parse_time_or(each.last_transition_time, 2**62)
         return None
 
 

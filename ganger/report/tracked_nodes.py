@@ -11,7 +11,7 @@ from ganger.domain.gpus.counts import GpuCounts
 from ganger.domain.kube.node_facts import is_ready
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import moment
+from ganger.domain.state.stored_manifests import parse_time_or
 from ganger.report.rows import Capacity, Health
 
 
@@ -53,7 +53,7 @@ class TrackedNodes:
             return
         times = (each.get("lastTransitionTime") for each in conditions if each.get("type") == "Ready")
         try:
-            self.kept.not_ready[node] = moment(next(times, None), 0)
+            self.kept.not_ready[node] = parse_time_or(next(times, None), 0)
         except ValueError:  # a file can have any text there, which then tells nothing
             self.kept.not_ready[node] = 0
 

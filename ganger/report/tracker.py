@@ -21,7 +21,7 @@ from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import moment, read_metadata
+from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import Maker, Owner
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -242,7 +242,7 @@ class JobTracker:
         """The object in the event `cause` tells whether the log has seen it late."""
         seen, is_late, manifest = self._pods.seen, False, getattr(cause, "object", None)
         if isinstance(manifest, msgspec.Raw) and self._kept.nodes.in_first_list:
-            created = moment(read_metadata(manifest).creation_timestamp, seen.at)
+            created = parse_time_or(read_metadata(manifest).creation_timestamp, seen.at)
             is_late = not seen.slack or seen.when(created) < seen.at
         changed = self._nodes.count(nodes, seen.at, is_late=is_late)
         if in_use := {node for node in changed if self.state.nodes.pods(node)}:
@@ -371,7 +371,7 @@ class TrackedParts:
             Maker((Owner(kind, found.key.partition("/")[2], found.uid),), ()), seen.at, is_group=False
         )
         with suppress(ValueError):  # a file can have any text there, which then tells nothing
-            part.created = seen.when(moment(manifest["metadata"].get("creationTimestamp"), seen.at))
+            part.created = seen.when(parse_time_or(manifest["metadata"].get("creationTimestamp"), seen.at))
         part.is_standing = part.created < seen.at and own.startswith(SERVICES)  # it may have had other Pods
         part.is_news(kind, found)
         self._read_object(part, kind, manifest)

@@ -66,7 +66,7 @@ def node_problem(state: State, pod: Pod) -> str | None:
             return f"node {name} no longer takes Pod {pod.key}: {plugin.reason}"
     if profile.filters_by("NodeResourcesFit"):
         used = state.nodes.used(name)
-        from_devices = {request.resource for request in state.served_by_devices(pod.spec)}
+        from_devices = {request.resource for request in state.requests_served_by_devices(pod.spec)}
         for resource in (PODS, *(resource for resource, _ in shape.requests)):
             allocatable = int(node.allocatable.get(resource, 0))
             if used[resource] > allocatable and (allocatable or resource not in from_devices):
@@ -77,7 +77,7 @@ def node_problem(state: State, pod: Pod) -> str | None:
 def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
     """A sentence on a group of the assumed `pods` that would stay below its minimum; None if none would."""
     leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
-    chains = [chain for chain in map(state.root_of, leaves) if chain.flaw is None]
+    chains = [chain for chain in map(state.chain_to_root, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
     for group in groups.values():
         if not state.forest.tree(group).has_minimum(partial(_members, state)):

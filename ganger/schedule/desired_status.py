@@ -8,7 +8,14 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.scheduling.gpu.rack import levels_of
 from ganger.domain.state.conditions import UNSCHEDULABLE
-from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, POD_SCHEDULED, Condition, Group, Pod
+from ganger.domain.state.objects import (
+    DISRUPTION_TARGET,
+    POD_GROUP,
+    POD_SCHEDULED,
+    Group,
+    Pod,
+    StatusCondition,
+)
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.kept.verdicts import GATED
@@ -22,7 +29,7 @@ class WantedOfPod(NamedTuple):
 
     key: str
     uid: str
-    condition: Condition | None
+    condition: StatusCondition | None
     nominated: str | None
 
     @property
@@ -52,19 +59,21 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str
         return None
     condition = pod.condition
     if entity.gate is not None:
-        condition = Condition("False", UNSCHEDULABLE, _why_gated(state, entity), entity.timestamp)
+        condition = StatusCondition("False", UNSCHEDULABLE, _why_gated(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
         return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
     elif condition.reason == UNSCHEDULABLE and (more := f"{_domains_of(state, pod)} {held}".strip()):
         condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {more}")
     if short:
-        condition = Condition("False", condition.reason, f"{short}; {condition.message}", condition.since)
+        condition = StatusCondition(
+            "False", condition.reason, f"{short}; {condition.message}", condition.since
+        )
     return WantedOfPod(pod.key, pod.uid, condition, pod.nominated)
 
 
 def _domains_of(state: State, pod: Pod) -> str:
     """Sentences that name the labels of the gang's topology constraints, which Kubernetes' texts omit."""
-    groups = () if pod.group is None else state.root_of(pod.group).groups
+    groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     keys = list(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
     sentences = [f"The gang requires nodes with one value of the label {' and '.join(keys)}."] if keys else []
     sentences += [f"No node has the label {key}." for key in keys if _is_unknown(state, key)]
@@ -73,7 +82,7 @@ def _domains_of(state: State, pod: Pod) -> str:
 
 def ignored_topology(state: State, pod: Pod) -> str:
     """A sentence if `pod` prefers one domain of a label that no node has. That does not keep it waiting."""
-    groups = () if pod.group is None else state.root_of(pod.group).groups
+    groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     racks = (*(each.preference for each in groups), pod.rack and pod.rack.preference)
     rack = next(filter(None, racks), None)
     if state.policy is None or rack is None or not _is_unknown(state, key := levels_of(state, rack)[-1]):
@@ -92,8 +101,8 @@ def _why_gated(state: State, entity: Entity) -> str:
         return entity.gate.text
     if state.waiting_pods(entity.name).gated:
         return f"another Pod of its gang is {entity.gate.text}"
-    if group.kind == POD_GROUP and not state.forest.ready(group):
-        return f"{entity.gate.text}: {state.members_of(group.key).created} of {group.min_count} exist"
+    if group.kind == POD_GROUP and not state.forest.has_quorum(group):
+        return f"{entity.gate.text}: {state.members_of(group.key).created_count} of {group.min_count} exist"
     return entity.gate.text
 
 
@@ -106,8 +115,8 @@ class WantedOfGroup(NamedTuple):
     kind: str
     key: str
     uid: str
-    scheduled: Condition | None
-    disruption: Condition | None
+    scheduled: StatusCondition | None
+    disruption: StatusCondition | None
 
     @property
     def paths(self) -> list[str]:

@@ -17,7 +17,7 @@ from ganger.domain.describing.avoided_nodes import avoided_nodes
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, next_timer, reservations
-from ganger.domain.state.gpu.jobs import job_of_entity
+from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.queue import Entity, Queue
 from ganger.domain.state.state import State
 
@@ -81,7 +81,7 @@ class OutdatedStatuses:
     def find(self, state: State, now: int) -> tuple[list[Entity], list[str]]:
         """The entities that are outdated since the last call, and the names of those that left the queue."""
         queue, entities = state.queue, state.queue.entities
-        changed = list(queue.changed_since(self._version))[::-1] if queue is self._queue else entities
+        changed = list(queue.names_changed_since(self._version))[::-1] if queue is self._queue else entities
         self._queue, self._version = queue, queue.newest_version
         names = *changed, *self._follow_surroundings(state, now), *islice(self._unchecked, MOST_A_TURN)
         outdated = []
@@ -130,7 +130,7 @@ class OutdatedStatuses:
     def _remember(self, state: State, entity: Entity, now: int) -> object:
         """File `entity` under its kind. Returns all values that decide its Pods' status."""
         name, refused = entity.name, self._refused_jobs
-        is_apart = name in self._named or (bool(refused) and job_of_entity(state, entity) in refused)
+        is_apart = name in self._named or (bool(refused) and job_subject_of_entity(state, entity) in refused)
         kind = _Kind(
             nodes_left_out(state, entity, now),
             entity.priority,

@@ -22,7 +22,7 @@ from ganger.domain.log.events import (
     PodStuck,
     SchedulerConfigured,
 )
-from ganger.domain.state.gpu.stuck import newly_stuck
+from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.record.arrivals import Arrival
@@ -373,8 +373,8 @@ class StuckPods:
         """By uid: since when a Pod has looked stuck."""
 
     def due(self, state: State, now: int) -> list[PodStuck]:
-        """`newly_stuck`, but a Pod without a grace period gets a moment for its removal."""
-        stuck = newly_stuck(state, now)
+        """`new_stuck_events`, but a Pod without a grace period gets a moment for its removal."""
+        stuck = new_stuck_events(state, now)
         self._since_us = {each.uid: self._since_us.get(each.uid, now) for each in stuck}
         return [each for each in stuck if not self._may_be_removed(state, each, now)]
 

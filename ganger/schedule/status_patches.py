@@ -13,7 +13,7 @@ from http import HTTPStatus
 from typing import Any, Final, Protocol
 
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.state.objects import Condition
+from ganger.domain.state.objects import StatusCondition
 from ganger.schedule.requests import Requests, ServerAnswer, WriteRequest
 
 MOST_IN_FLIGHT: Final = 8
@@ -137,7 +137,9 @@ def pause_after(failures: int) -> int:
     return min(FIRST_PAUSE_US << min(failures, 16), LONGEST_PAUSE_US)
 
 
-def changed_conditions(found: Mapping[str, Any], wanted: Mapping[str, Condition]) -> list[dict[str, Any]]:
+def changed_conditions(
+    found: Mapping[str, Any], wanted: Mapping[str, StatusCondition]
+) -> list[dict[str, Any]]:
     """The conditions of `wanted`, which is by type, that the object `found` lacks or has with other values.
 
     As in kube-scheduler, lastTransitionTime changes only with the status.

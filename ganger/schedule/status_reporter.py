@@ -28,7 +28,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.gpu.services import replicas_of
-from ganger.domain.state.gpu.vacancies import stuck_members
+from ganger.domain.state.gpu.vacancies import count_stuck_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
@@ -205,7 +205,7 @@ class StatusReporter:
             self._short_gangs.suspect(state, key, now)
             members = state.members_of(key)
             if members.pending or any(_is_ours(state, state.pods[pod]) for pod in members.bound):
-                groups |= {group.subject: group for group in state.root_of(key).groups}
+                groups |= {group.subject: group for group in state.chain_to_root(key).groups}
         for subject, group in groups.items():
             if (wanted := wanted_of_group(state, group)) is not None:
                 self._groups.want(subject, wanted)
@@ -445,5 +445,7 @@ class ShortGangs:
 
 
 def _count(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
-    stuck = stuck_members(state)
-    return tree.toward_minimum(lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf])
+    stuck = count_stuck_members(state)
+    return tree.count_toward_minimum(
+        lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf]
+    )

@@ -344,7 +344,7 @@ class _ScenarioRun:
         order = order_at(self.cluster.state, now)
         active = [
             entity.name
-            for lane, entity in self.cluster.state.queue.in_order(now, order)
+            for lane, entity in self.cluster.state.queue.entities_by_lane(now, order)
             if lane is Lane.ACTIVE
         ]
         wanted = [f"{kind.name}/{key}" for kind, key in map(_target, expected)]

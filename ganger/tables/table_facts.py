@@ -86,11 +86,11 @@ def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict
         group = state.groups_of(kind.name).get(key)
         if group is None:
             continue
-        entity = state.entity_with(kind.name, key)
+        entity = state.entity_of_group(kind.name, key)
         if entity is None and ended is None:
             ended = ended_below(state)
         verdict = group_verdict(question, group, entity, ended or Counter())
-        lane = None if entity is None else state.queue.lane(entity, now).value
+        lane = None if entity is None else state.queue.lane_of(entity, now).value
         if entity is None and group.foreign and verdict is VerdictKind.GATED:
             lane = Lane.GATED.value
         elif entity is None and binding and not binding.isdisjoint(state.leaves_of(kind.name, key)):

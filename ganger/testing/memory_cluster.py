@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide, decide_for, next_due
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
+from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.domain.state.pre_bind import binding_events
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
@@ -95,7 +95,7 @@ class MemoryCluster(MemoryLog):
             batch = self._batch()
             self.controllers.act(self.state, batch)
             self.append(*batch.payloads)
-        self.append(*newly_stuck(self.state, self.now))
+        self.append(*new_stuck_events(self.state, self.now))
         if self.state.assumed:
             self.append(*binding_events(self.state, self.now))
         return self
@@ -119,7 +119,7 @@ class MemoryCluster(MemoryLog):
             moments = (
                 self.kubelet.next_due(self.state),
                 next_due(self.state, self.now),
-                next_stuck(self.state),
+                next_stuck_time(self.state),
             )
             due = min((moment for moment in moments if moment is not None), default=None)
             if due is None:
@@ -155,7 +155,7 @@ def missed_retries(state: State, now: int) -> list[str]:
         for entity in state.queue.entities.values()
         if entity.gate is None
         and entity.verdict is not LastOutcome.UNTRIED
-        and not state.queue.awake(entity)
+        and not state.queue.is_woken(entity)
         and any(_counts(state, entity, made) for made in fresh_attempt(state, entity.name, now).payloads[1:])
     ]
 

@@ -21,7 +21,7 @@ from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.objects import Vacancies
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import pods_wanted, will_replace
+from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace
 from ganger.testing.differences import BrokenRule, Difference
 from ganger.testing.failures import assert_none
 from ganger.testing.lines import log_of
@@ -130,7 +130,7 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
     if held.entity in state.gpu.lost_replicas:
         bound = [pod for pod in state.pods.values() if pod.service == held.entity and pod.node]
         count = sum(not (pod.deletion or pod.terminal) for pod in bound)
-        if count >= (wanted := pods_wanted(state.read_objects, held.entity) or 0):
+        if count >= (wanted := wanted_pod_count(state.read_objects, held.entity) or 0):
             raise BrokenRule(
                 f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}"
             )
@@ -145,7 +145,7 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
     if state.has_claims(pods):
         return  # devices are free only once a controller has released their claims
     shapes = [pod.spec.shape for pod in pods]
-    if state.has_terms or any(shape.peer for shape in shapes) or len(set(shapes)) > 1:
+    if state.has_affinity_terms or any(shape.peer for shape in shapes) or len(set(shapes)) > 1:
         return  # it may need some of the others, or another order
     later = state.fork(share_pods=False)
     assert later.policy is not None

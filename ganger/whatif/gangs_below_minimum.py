@@ -49,5 +49,5 @@ class _MemberCounts:
     def _count(self, tree: Tree) -> int:
         key = tree.group.key
         if tree.group.kind == POD_GROUP:
-            return self._state.members_of(key).created + self._succeeded[key]
+            return self._state.members_of(key).created_count + self._succeeded[key]
         return sum(self._count(child) >= child.group.min_count for child in tree.children)

@@ -16,8 +16,8 @@ from ganger.domain.log.envelope import SCHEDULER
 from ganger.domain.log.events import Event, GroupAttempted, Payload
 from ganger.domain.scheduling.cycle import decide, next_due
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.state.gpu.stuck import newly_stuck, next_stuck
-from ganger.domain.state.pre_bind import binding_events, next_timeout
+from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
+from ganger.domain.state.pre_bind import binding_events, next_bind_deadline
 from ganger.domain.state.state import State
 from ganger.store.errors import CommitConflict
 from ganger.store.fair_lock import FairLock
@@ -112,7 +112,7 @@ class Decider:
     def next_decision(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
         state, now = self.cluster.state, self.cluster.clock.now()
-        return earliest(next_due(state, now), state.queue.next_incomplete_report(now), next_stuck(state))
+        return earliest(next_due(state, now), state.queue.next_incomplete_report(now), next_stuck_time(state))
 
     def decide_due(self) -> bool:
         """Decide and commit; False if nothing was due."""
@@ -122,7 +122,7 @@ class Decider:
         if first is None:
             self.cluster.state.nodes.arrange()  # now, since nothing else is due
             return False
-        if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.several_due:
+        if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.has_several_due:
             self._one_by_one = max(self._one_by_one - 1, 0)
             self._commit(first, began)
             return True
@@ -196,7 +196,7 @@ class Worker(Decider):
 
     def next_due(self) -> int | None:
         """The next moment at which something is due without a new event; 0: at once; None: never."""
-        return earliest(self.next_progress(), next_timeout(self.cluster.state))
+        return earliest(self.next_progress(), next_bind_deadline(self.cluster.state))
 
     def next_progress(self) -> int | None:
         """`next_due` without the timeouts of assumed Pods. Those repeat for ever if a volume never comes."""
@@ -288,7 +288,7 @@ class Worker(Decider):
 
     def _time_out(self, now: int) -> bool:
         """Give up on the assumed Pods that have waited for too long; False if there was none."""
-        due = next_timeout(self.cluster.state)
+        due = next_bind_deadline(self.cluster.state)
         if due is None or due > now:
             return False
         events = list(binding_events(self.cluster.state, now))
@@ -298,7 +298,7 @@ class Worker(Decider):
 
     def _note_stuck(self) -> bool:
         """Log the Pods that are stuck by now; False if there was none."""
-        if not (stuck := newly_stuck(self.cluster.state, self.cluster.clock.now())):
+        if not (stuck := new_stuck_events(self.cluster.state, self.cluster.clock.now())):
             return False
         with suppress(PositionConflict):
             self.cluster.append(stuck, actor=SCHEDULER, epoch=self.epoch)

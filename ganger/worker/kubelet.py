@@ -114,8 +114,8 @@ def _end_of_grace(state: State, pod: Pod, deletion: Deletion) -> int | None:
     """When a Pod that is being deleted ends on its node; None if it never does."""
     full = deletion.at + deletion.grace * SECOND
     if pod.deletion_observed:
-        return None if pod.held_back or pod.node not in state.node_records else full
-    if pod.held_back and (pod.terminal or not deletion.grace):
+        return None if pod.has_finalizers or pod.node not in state.node_records else full
+    if pod.has_finalizers and (pod.terminal or not deletion.grace):
         return None
     if pod.terminal or (deletion.grace == DEFAULT_GRACE_SECONDS and pod.disruption is None):
         return deletion.at
@@ -145,7 +145,7 @@ def _in_time(at: int | None) -> int | None:
 
 
 def _act_on(pod: Pod, batch: Batch, at: int) -> None:
-    if pod.deletion is not None and not pod.held_back:
+    if pod.deletion is not None and not pod.has_finalizers:
         batch.end_pod(pod.key)
     elif pod.deletion is None and pod.phase == "Pending":
         batch.observe_pod(pod.key, status_of(pod, "Running", batch.now))

@@ -12,9 +12,9 @@ from ganger.domain.kube.kinds import PRIORITY_CLASS, Kind
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import Added, Deletion, Event, PodAdded, PodUpdated, Updated
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_status
-from ganger.domain.state.budgets import Counted, counted
-from ganger.domain.state.conditions import as_of
-from ganger.domain.state.objects import Condition, Group, NodeRecord, Pod, StoredObject
+from ganger.domain.state.budgets import BudgetCounts, compute_budget_status
+from ganger.domain.state.conditions import with_current_condition
+from ganger.domain.state.objects import Group, NodeRecord, Pod, StatusCondition, StoredObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.worker.folded_log import FoldedLog
@@ -111,7 +111,7 @@ class ObjectViews(FoldedLog):
         return list(self.shown_records(wanted, counts_of(then, kind.name, [each.key for each in wanted])))
 
     def shown_records(
-        self, records: Sequence[Visible], counts: Mapping[str, Counted]
+        self, records: Sequence[Visible], counts: Mapping[str, BudgetCounts]
     ) -> Iterator[dict[str, Any]]:
         """The objects of `records` as Kubernetes shows them, in the same order, read page by page.
 
@@ -169,12 +169,12 @@ def all_visible(state: State, kind: str) -> Mapping[str, Visible]:
     return {**{name: SystemClass(name) for name in SYSTEM_CLASSES}, **records}
 
 
-def counts_of(state: State, kind: str, keys: Iterable[str]) -> dict[str, Counted]:
+def counts_of(state: State, kind: str, keys: Iterable[str]) -> dict[str, BudgetCounts]:
     """The computed status of PodDisruptionBudgets without a status, by key."""
     if kind != "PodDisruptionBudget":
         return {}
     budgets = [state.budgets[key] for key in keys if key in state.budgets]
-    return {each.key: counted(each, state.pods) for each in budgets if each.observed is None}
+    return {each.key: compute_budget_status(each, state.pods) for each in budgets if each.observed is None}
 
 
 def records_of(state: State, kind: str) -> Mapping[str, Record]:
@@ -192,13 +192,13 @@ def records_of(state: State, kind: str) -> Mapping[str, Record]:
 
 def record_at(state: State, record: Visible, now: int) -> Visible:
     """`record` at `now`, with changes that come with time alone."""
-    return as_of(state, record, now) if isinstance(record, Pod) else record
+    return with_current_condition(state, record, now) if isinstance(record, Pod) else record
 
 
 def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     """The object as admission sees it: with its node and its deletion."""
     if isinstance(record, StoredObject) and record.body:
-        manifest = record.current()
+        manifest = record.current_manifest()
     metadata = dict(manifest["metadata"])
     shown = {**manifest, "metadata": metadata}
     deletion = None if isinstance(record, NodeRecord) else record.deletion
@@ -216,7 +216,9 @@ def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     return shown
 
 
-def as_shown(record: Visible, manifest: Mapping[str, Any], count: Counted | None = None) -> dict[str, Any]:
+def as_shown(
+    record: Visible, manifest: Mapping[str, Any], count: BudgetCounts | None = None
+) -> dict[str, Any]:
     """The object as a user reads it, with conditions, nominated node and resourceVersion.
 
     The gangs of other systems are shown as PodGroups, so their Pods get a `schedulingGroup`.
@@ -273,7 +275,7 @@ def _group_conditions(group: Group) -> list[dict[str, Any]]:
     ]
 
 
-def _condition(kind: str, condition: Condition) -> dict[str, Any]:
+def _condition(kind: str, condition: StatusCondition) -> dict[str, Any]:
     shown: dict[str, Any] = {
         "type": kind,
         "status": condition.status,

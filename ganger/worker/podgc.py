@@ -37,7 +37,7 @@ class PodGC:
         the node."""
         node, since = min(self._gone(state).items(), key=lambda each: (each[1].at, each[0]))
         for pod in [each for each in state.pods.values() if each.node == node and not each.terminal]:
-            if pod.held_back:
+            if pod.has_finalizers:
                 batch.observe_pod(pod.key, status_of(pod, "Failed", batch.now))
             batch.delete(POD, pod.key, grace=0)
         return since.position

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.kube.messages import GATED_MESSAGE
 from ganger.domain.log.events import DIFFERS, Advised
-from ganger.domain.state.conditions import pod_messages
+from ganger.domain.state.conditions import pod_condition_messages
 from ganger.replay.replay import StoredLog, replay
 from ganger.simulate.scenarios import loose, translated
 from ganger.store.engine import Store
@@ -50,7 +50,7 @@ OTHER_TEXTS: dict[str, dict[str, Rule]] = {
 
 
 def _texts(advice: list[Advised]) -> dict[str, str]:
-    return {pod: text for each in advice for pods, _, text in pod_messages(each) for pod in pods}
+    return {pod: text for each in advice for pods, _, text in pod_condition_messages(each) for pod in pods}
 
 
 def _name(path: Path) -> str:

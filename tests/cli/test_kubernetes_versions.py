@@ -158,7 +158,7 @@ def test_each_replica_of_a_group_is_a_gang(folder):
         pod["spec"]["workloadRef"]["podGroupReplicaKey"] = replica
     with observed(folder, added(*reversed(objects))) as cluster:
         state = cluster.state
-        members = {key: state.members_of(key).created for key in state.groups}
+        members = {key: state.members_of(key).created_count for key in state.groups}
     assert members == {"default/train.workers.a": 2, "default/train.workers.b": 1}
 
 

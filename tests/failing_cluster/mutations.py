@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_room, policy
 from ganger.domain.state import reducer
-from ganger.domain.state.gpu import jobs, vacancies, waits
+from ganger.domain.state.gpu import job_records, vacancies, waits
 from support.running import binding_world
 
 
@@ -21,8 +21,8 @@ def a_failed_gang_keeps_no_capacity(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_pod_is_stuck(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(binding_world, "newly_stuck", lambda *_: [])
-    patch.setattr(binding_world, "next_stuck", lambda _: None)
+    patch.setattr(binding_world, "new_stuck_events", lambda *_: [])
+    patch.setattr(binding_world, "next_stuck_time", lambda _: None)
 
 
 def no_preemption_pauses(patch: pytest.MonkeyPatch) -> None:
@@ -49,14 +49,16 @@ def no_capacity_is_kept_in_a_backoff(patch: pytest.MonkeyPatch) -> None:
 
 def a_job_loses_its_place(patch: pytest.MonkeyPatch) -> None:
     """The capacity of a gang is still kept during its backoff, but not while its new Pods wait."""
-    patch.setattr(kept_room, "end_of_return", lambda record: record and record.lost_us and record.lost_us + 1)
-    patch.setattr(jobs, "_single_pod_added", lambda *_: None)
-    patch.setattr(waits, "kept_wait", lambda *_: 0)
+    patch.setattr(
+        kept_room, "return_window_end", lambda record: record and record.lost_us and record.lost_us + 1
+    )
+    patch.setattr(job_records, "_on_single_pod_added", lambda *_: None)
+    patch.setattr(waits, "carried_over_wait", lambda *_: 0)
 
 
 def a_binding_pays_for_an_eviction(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(
-        jobs, "replace", lambda record, **new: replace(record, **new | {"pause": None, "unpaid": None})
+        job_records, "replace", lambda record, **new: replace(record, **new | {"pause": None, "unpaid": None})
     )
 
 

@@ -9,7 +9,7 @@ from failing_cluster.progress import FREE_CAPACITY, UNEARNED_HOLD
 from failing_cluster.safety import Violation
 from ganger.domain.scheduling.gpu import holds, order, reservations
 from ganger.domain.scheduling.gpu import policy as gpu_policy
-from ganger.domain.state.gpu import jobs
+from ganger.domain.state.gpu import job_records
 from ganger.store.log import EventLog
 from support.running.staged_failures import StagedFailures
 
@@ -28,7 +28,7 @@ def test_a_waiting_higher_priority_does_not_excuse_an_empty_node(cluster_of, mon
 
 
 def test_an_evicted_gang_may_idle_its_other_nodes_for_only_an_hour(cluster_of, monkeypatch):
-    monkeypatch.setattr(jobs, "RETURN_US", 2 * HOUR)
+    monkeypatch.setattr(job_records, "RETURN_US", 2 * HOUR)
     cluster = cluster_of(2).submit("red/train", 2, grace_s=5).run(3600)
     cluster.submit("blue/endless", gpus=1, priority=100).submit("green/other").run(3600)
     with pytest.raises(Violation, match=f"{FREE_CAPACITY}: green/other"):
@@ -36,7 +36,7 @@ def test_an_evicted_gang_may_idle_its_other_nodes_for_only_an_hour(cluster_of, m
 
 
 def test_short_runs_may_not_earn_a_gang_further_hours(cluster_of, monkeypatch):
-    monkeypatch.setattr(jobs, "PROPER_RUN_US", 0)
+    monkeypatch.setattr(job_records, "PROPER_RUN_US", 0)
     cluster = cluster_of(2).submit("red/broken", 2, crashes_after=MINUTE).submit("blue/small", gpus=1)
     with pytest.raises(Violation, match=f"{FREE_CAPACITY}: blue/small"):
         cluster.run(80 * 60)

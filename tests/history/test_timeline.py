@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
-from ganger.domain.state.totals import MOST_NOT_OFFERED, Totals, totals_of
+from ganger.domain.state.totals import MAX_NOT_OFFERED, Totals, totals_of
 from ganger.history.timeline import Timeline, TimelineMoment, timeline
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
@@ -73,7 +73,7 @@ def test_a_resource_is_shown_only_if_the_cluster_offers_it_at_some_moment(sqlite
     invented = {f"a.io/r{number}": "1" for number in range(100)}
     greedy["spec"]["containers"][0]["resources"] = {"limits": invented}
     live = Live(sqlite_store).apply(node("n1"), greedy, *gang("big", 1)).settle().wait(10)
-    assert len(totals_of(live.cluster.state).not_offered) == MOST_NOT_OFFERED
+    assert len(totals_of(live.cluster.state).not_offered) == MAX_NOT_OFFERED
     assert {name for each in timeline(live.cluster).moments for name in each.resources} == {"cpu", "memory"}
 
     moments = timeline(live.apply(node("n2", gpu=8)).settle().cluster).moments

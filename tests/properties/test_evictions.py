@@ -154,7 +154,7 @@ def _decide_all(book: MemoryCluster) -> None:
 def _rest(book: MemoryCluster) -> None:
     while True:
         _decide_all(book)
-        moments: Sequence[int | None] = (book.kubelet.next_due(book.state), book.state.queue.next_due())
+        moments: Sequence[int | None] = (book.kubelet.next_due(book.state), book.state.queue.next_due_time())
         due = min((moment for moment in moments if moment is not None), default=None)
         if due is None:
             return

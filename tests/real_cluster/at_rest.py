@@ -46,8 +46,8 @@ def unrest(
     listed |= {(name,) for name in cluster.objects("Node")}
     due = [
         each
-        for lane, each in state.queue.in_order(log.clock.now())
-        if lane is Lane.ACTIVE or (lane is Lane.BACKOFF and (every_backoff or state.queue.awake(each)))
+        for lane, each in state.queue.entities_by_lane(log.clock.now())
+        if lane is Lane.ACTIVE or (lane is Lane.BACKOFF and (every_backoff or state.queue.is_woken(each)))
     ]
     return [
         *(f"only in the State: {each}" for each in known - listed),

@@ -157,7 +157,7 @@ class Binding(RuleBasedStateMachine):
         for key, group in state.groups.items():
             members = state.members_of(key)
             if members.pending and 0 < len(members.bound) < group.min_count:
-                assert state.is_short(state.root_of(key).root)
+                assert state.is_below_minimum(state.chain_to_root(key).root)
         assert not self.world.facts(NotUnderstood)
         assert replay(StoredLog(self.world.log)).same
 

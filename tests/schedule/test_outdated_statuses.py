@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
-from ganger.domain.state.gpu.closures import DEVICE_ERROR
+from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.schedule import outdated_statuses
 from ganger.schedule.outdated_statuses import REVIEW_EVERY_US, OutdatedStatuses, nodes_left_out

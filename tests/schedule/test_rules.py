@@ -13,7 +13,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.conditions import as_of
+from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
@@ -114,7 +114,7 @@ class Scheduled:
         return self.state.pods[f"default/{name}"]
 
     def reason(self, name):
-        return as_of(self.state, self.pod(name), self.now).condition.message
+        return with_current_condition(self.state, self.pod(name), self.now).condition.message
 
 
 @pytest.mark.parametrize("completed", [False, True])
@@ -269,7 +269,7 @@ def test_the_pause_after_a_refusal_grows():
     world.see(*gang("g", 3))
     for _ in range(4):
         world.refuse(*world.run())
-        due = world.state.queue.next_due()
+        due = world.state.queue.next_due_time()
         pauses.append((due - world.now) // SECOND)
         world.now = due
     assert pauses == [2, 3, 5, 9]

@@ -69,7 +69,7 @@ def test_a_job_that_was_scaled_down_is_not_short_and_gets_its_lost_pods_back(way
     world, job, pods = started(way)
     world.see(changed(job, parallelism=2))
     world.see(*pods[2:], change="DELETED")
-    assert not world.state.is_short(world.state.group_of(f"PodGroup/{world.pod('a0').group}"))
+    assert not world.state.is_below_minimum(world.state.group_of(f"PodGroup/{world.pod('a0').group}"))
     world.see(*world.pods("a", 2, on="n", phase="Failed"), *world.pods("b", 1))
     assert world.run() == []
     world.see(*world.pods("b", 2))

@@ -3,7 +3,7 @@
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.state.gpu.stuck import newly_stuck
+from ganger.domain.state.gpu.stuck_pods import new_stuck_events
 from ganger.schedule.scheduler import REMOVED_WITHIN_US, StuckPods
 from support.objects.build import START
 from tests.schedule.test_rules import Scheduled, pod
@@ -26,11 +26,11 @@ def world_with(*graces):
 
 
 def test_a_pod_whose_grace_period_drops_to_0_is_stuck_only_if_it_stays():
-    assert newly_stuck(world_with(600).state, START) == []
+    assert new_stuck_events(world_with(600).state, START) == []
     state, stuck = world_with(600, 0).state, StuckPods()
-    assert newly_stuck(state, START)
+    assert new_stuck_events(state, START)
     assert stuck.due(state, START) == []
-    assert stuck.due(state, START + REMOVED_WITHIN_US) == newly_stuck(state, START)
+    assert stuck.due(state, START + REMOVED_WITHIN_US) == new_stuck_events(state, START)
 
 
 def test_a_pod_that_outlasts_its_grace_period_is_stuck_at_once():

@@ -214,7 +214,7 @@ def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, se
 def _at_the_limit(*others: Manifest) -> list[Change]:
     """The node `a1` can attach two volumes. Pod `old` has one, and the scheduler refuses `p`."""
     disks = MemoryCluster(*(each for name in ("used", "unused", "x") for each in volumes.disk(name))).settle()
-    bound = [each.current() for kind in disks.state.other_objects.values() for each in kind.values()]
+    bound = [each.current_manifest() for kind in disks.state.other_objects.values() for each in kind.values()]
     waiting = refused(volumes.user("p", "x"), "0/1 nodes are available: 1 node(s) exceed max volume count.")
     old = volumes.user("old", "used", node="a1")
     used = volumes.with_metadata(volumes.attachment("used", "a1"), finalizers=["external-attacher/ebs"])

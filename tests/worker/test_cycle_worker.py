@@ -312,7 +312,8 @@ def test_what_it_relied_on_changed_so_it_decides_again(
         assert len(made) == 1
         assert at.attempts() == []
         assert (
-            at.state.queue.lane(at.state.queue.entities["PodGroup/default/g"], at.clock.now()) is Lane.GATED
+            at.state.queue.lane_of(at.state.queue.entities["PodGroup/default/g"], at.clock.now())
+            is Lane.GATED
         )
     else:
         assert len(made) == 2

@@ -55,7 +55,7 @@ def test_a_livelock_of_a_worker_is_an_error(name, fault, sqlite_store, monkeypat
 def test_timeouts_while_a_pod_runs_are_no_livelock(sqlite_store, monkeypatch):
     worker = worker_for(sqlite_store, node("n"), pod("p", annotations={"ganger.dev/run-seconds": "100"}))
     monkeypatch.setattr(
-        cycle_worker, "next_timeout", lambda state: always_later(state, worker.cluster.clock.now())
+        cycle_worker, "next_bind_deadline", lambda state: always_later(state, worker.cluster.clock.now())
     )
     monkeypatch.setattr(worker, "_time_out", lambda _now: False)
     worker.settle(worker.cluster.clock)

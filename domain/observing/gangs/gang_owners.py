@@ -11,7 +11,7 @@ from ganger.domain.observing.gangs.memberships import namings_of
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_objects import MOST_OWNERS
 from ganger.domain.state.objects import Rack
-from ganger.domain.state.stored_manifests import preference_in
+from ganger.domain.state.stored_manifests import preferred_topology_in
 from ganger.domain.workloads.jobs.manifests import sections_of
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, counts_of, pods_wanted
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
@@ -263,7 +263,7 @@ def _owner_in(kind: str, source: Source, job: ReadJob | None) -> Owner | None:
         tuple(required_of_job(annotations)),
         None,
         declines_gang=metadata.declines_gang,
-        preference=preference_in(annotations),
+        preference=preferred_topology_in(annotations),
     )
     if isinstance(job.reader, BatchJobReader):
         return _with_progress(owner, job, metadata)

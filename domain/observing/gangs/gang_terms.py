@@ -24,10 +24,10 @@ from ganger.domain.observing.gangs.gang_owners import GangOwners, JobProgress
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.stored_manifests import (
     FOLLOWERS,
-    MOST_FOLLOWERS,
-    PREFERS,
+    MAX_FOLLOWERS,
+    PREFERRED_TOPOLOGY_FIELD,
     REFUSED_BECAUSE,
-    preference_term,
+    encode_preferred_topology,
 )
 from ganger.domain.workloads.jobs.summaries import ReadJob
 from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, Source
@@ -227,7 +227,7 @@ class GangTerms:
                 found[REFUSED_BECAUSE] = refusal
             uids = sorted({each.owner_uid for each in ours})
             if preference := next((each for uid in uids for each in self._owners.preferred_by(uid)), None):
-                found.setdefault(PREFERS, preference_term(preference))
+                found.setdefault(PREFERRED_TOPOLOGY_FIELD, encode_preferred_topology(preference))
         return found
 
 
@@ -260,7 +260,7 @@ def _followers_of(
                 term["spec"] = msgspec.json.decode(later.spec)
             terms.append(term)
     expected = sum(each["count"] for each in terms)
-    return terms if minimum - made.total() <= expected <= MOST_FOLLOWERS else []
+    return terms if minimum - made.total() <= expected <= MAX_FOLLOWERS else []
 
 
 def _trimmed(pod: KeptPod) -> KeptPod:

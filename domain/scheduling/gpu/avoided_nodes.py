@@ -17,14 +17,14 @@ from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.contested_nodes import could_take
 from ganger.domain.state.asks import demand_of
-from ganger.domain.state.gpu.closures import closes_to
-from ganger.domain.state.gpu.jobs import job_of_entity
-from ganger.domain.state.gpu.part import Refusal
+from ganger.domain.state.gpu.job_records import job_subject_of_entity
+from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
+from ganger.domain.state.gpu.part import NodeRefusal
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
-from ganger.domain.state.totals import is_extended
+from ganger.domain.state.totals import is_extended_resource
 
 _ONE_SLOT: Final = PodShape()
 _MOST_ANSWERS: Final = 1024
@@ -35,18 +35,20 @@ def closed_nodes(state: State, namespace: str, now: int) -> list[str]:
     return sorted(
         node
         for node, errors in state.gpu.setbacks.device_errors.items()
-        if closes_to(errors, namespace) and (now < errors.until_us or errors.probe is not None)
+        if is_closed_to_namespace(errors, namespace) and (now < errors.until_us or errors.probe is not None)
     )
 
 
-def refusals_of(state: State, entity: Entity) -> tuple[Refusal, ...]:
+def refusals_of(state: State, entity: Entity) -> tuple[NodeRefusal, ...]:
     """The refusals of the job of `entity`, the oldest first."""
     if not (refusals := state.gpu.setbacks.refusals):
         return ()
-    return tuple(each for each in refusals.get(job_of_entity(state, entity), ()) if each.node in state.nodes)
+    return tuple(
+        each for each in refusals.get(job_subject_of_entity(state, entity), ()) if each.node in state.nodes
+    )
 
 
-def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
+def skipped_by(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
     """The refusals for which `entity` skips nodes at `now`. A holder does not risk its hold for a try."""
     refusals, held = refusals_of(state, entity), state.gpu.holds.get(entity.name)
     if refusals and held is not None:
@@ -59,12 +61,12 @@ def skipped_by(state: State, entity: Entity, now: int) -> list[Refusal]:
     demand = demand_of(state, entity)
     if demand is None or _can_do_without(state, demand, frozenset(each.node for each in skipped)):
         return skipped
-    starts_over = root is not None and not state.has_bound(root)
+    starts_over = root is not None and not state.has_bound_pods(root)
     shortened = (each if starts_over and each.was_late else _as_backoff(each) for each in skipped)
     return [each for each in shortened if now < each.until_us]
 
 
-def _as_backoff(refusal: Refusal) -> Refusal:
+def _as_backoff(refusal: NodeRefusal) -> NodeRefusal:
     """A Pod whose binding was refused backs off in the queue. A rejected Pod is replaced by a new one."""
     end = refusal.at_us if refusal.reason == BINDING_REFUSED else refusal.backoff_end_us
     return replace(refusal, until_us=end)
@@ -72,7 +74,7 @@ def _as_backoff(refusal: Refusal) -> Refusal:
 
 def _can_do_without(state: State, demand: Demand, nodes: frozenset[str]) -> bool:
     """Whether the nodes other than `nodes` would have enough places for `demand` if they were empty."""
-    known = state.remembered(_can_do_without, state.nodes.arranged(), dict[Hashable, bool])
+    known = state.cached(_can_do_without, state.nodes.arranged(), dict[Hashable, bool])
     if (demand, nodes) not in known:
         if len(known) >= _MOST_ANSWERS:
             known.clear()
@@ -90,7 +92,7 @@ def _can_do_without(state: State, demand: Demand, nodes: frozenset[str]) -> bool
 def is_closed_to(state: State, demand: Demand) -> bool:
     """Whether a closed node takes no Pod of `demand`, since each requests devices of a device plugin."""
     return all(
-        any(is_extended(name) and not state.devices.class_for(name) for name, _ in shape.requests)
+        any(is_extended_resource(name) and not state.devices.class_for(name) for name, _ in shape.requests)
         for shape, _ in demand.counts
     )
 
@@ -115,7 +117,7 @@ def leave_out_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
     for node in nodes:
         row = usage.columns.row[node]
         amounts = zip(usage.columns.resources, usage.allocatable[:, row].tolist(), strict=True)
-        devices = sorted(each for each in amounts if each[1] and is_extended(each[0]))
+        devices = sorted(each for each in amounts if each[1] and is_extended_resource(each[0]))
         usage.reserve_all({row: 1}, PodShape(requests=tuple(devices)))
 
 

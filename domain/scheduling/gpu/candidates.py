@@ -58,7 +58,9 @@ def candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> I
         if (demand := queue.refused.demand_of(entity.name)) is not None:
             return capacity.may_start(entity, demand)
         return (
-            entity.verdict is LastOutcome.WAITING or entity is due or queue.lane(entity, now) is Lane.ACTIVE
+            entity.verdict is LastOutcome.WAITING
+            or entity is due
+            or queue.lane_of(entity, now) is Lane.ACTIVE
         )
 
     # 3. Merge both kinds in the order of the policy.
@@ -80,7 +82,7 @@ class _Capacity:
         stamp = state.queue.last_changes[ChangeKind.FREED], room, released
         self.holds = [each for each in reserved if each.purpose is Purpose.LONG_WAIT]
         self._state, self._now = state, now
-        self._unmet: set[Hashable] = state.remembered(_Capacity, stamp, set)
+        self._unmet: set[Hashable] = state.cached(_Capacity, stamp, set)
         self._met: set[Hashable] = set()
         self._bounds: dict[tuple[str | None, bool], CapacityBound] = {}
         self._has_plugins = bool(state.config.added_plugins)
@@ -97,19 +99,21 @@ class _Capacity:
     def lines_of(self, of_class: DemandClass) -> list[LazyLine]:
         """The entities of the class whose demands may be met, and those that may be exempt from a hold."""
         # A filter of another package can refuse a smaller Pod where it allows a larger one.
-        is_unknown, least = self._has_plugins and len(of_class.lines) > 1, of_class.least
+        is_unknown, least = self._has_plugins and len(of_class.lines) > 1, of_class.least_demand
         if not (is_unknown or self.may_fit(least, backfills=bool(self.holds))):
             return []
         lines: list[LazyLine] = []
         if is_unknown or self.may_fit(least):
             for part, heads in of_class.heads.items():
-                lines.append((heads[0][0], of_class.in_order(part, partial(self._fits, part.namespace))))
+                lines.append(
+                    (heads[0][0], of_class.entities_in_order(part, partial(self._fits, part.namespace)))
+                )
         if self.holds:
             as_long_as = None if self._has_backfiller(of_class) else self._is_ahead_of_a_holder
             for part, heads in of_class.heads.items():
                 if as_long_as is None or as_long_as(heads[0][1]):
                     takes = partial(self._fits_only_on_held_nodes, part.namespace)
-                    lines.append((heads[0][0], of_class.in_order(part, takes, as_long_as)))
+                    lines.append((heads[0][0], of_class.entities_in_order(part, takes, as_long_as)))
         return lines
 
     def may_fit(
@@ -173,7 +177,7 @@ class _Capacity:
 
 def backfillers(state: State, now: int) -> "Backfillers":
     """The index of `state`, up to date. It begins anew when a Job or a Workload with a limit changes."""
-    found = state.remembered(backfillers, limits_revision(state), Backfillers)
+    found = state.cached(backfillers, limits_revision(state), Backfillers)
     found.catch_up(state, now)
     return found
 
@@ -197,7 +201,7 @@ class Backfillers:
         if now < self._now or self._entries > 2 * len(queue.entities) + _SPARE_ENTRIES:
             self._classes, self._entries = {}, 0
         self._now = now
-        for name in queue.changed_since(self._version) if self._classes else ():
+        for name in queue.names_changed_since(self._version) if self._classes else ():
             if (of_class := queue.classes.class_of(name)) and of_class.rounded in self._classes:
                 self._add(state, self._classes[of_class.rounded], name)
         self._version = queue.newest_version
@@ -227,7 +231,7 @@ class Backfillers:
         if (found := self._classes.get(of_class.rounded)) is None:
             found = self._classes[of_class.rounded] = _OfClass([], {})
             self._entries += 1
-            for name in of_class.names():
+            for name in of_class.entity_names():
                 self._add(state, found, name)
         return found
 

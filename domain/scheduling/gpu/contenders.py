@@ -15,7 +15,7 @@ from ganger.domain.kube.policy import FAIR
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.state.demand_classes import DemandClass, Head
 from ganger.domain.state.queue import Entity
-from ganger.domain.state.refused import TIMESTAMP, Demand, Line
+from ganger.domain.state.refused import TIMESTAMP, Demand, EntityQueue
 from ganger.domain.state.state import State
 
 IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
@@ -161,7 +161,7 @@ class Contenders:
             names += leading
         return [*names, *(each.name for each in nsmallest(1, heads.values(), partial(turn_to_hold, state)))]
 
-    def _leading(self, line: Line) -> list[str]:
+    def _leading(self, line: EntityQueue) -> list[str]:
         """The first entity of `line` that has no setback, and before it the first with each setback."""
         firsts: dict[Hashable, str] = {}
         for _, name in line:

@@ -32,7 +32,7 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
         return state.gpu.in_use
     waiting = set(_waiting(state))
     stamp = state.nodes.arranged(), waiting
-    if not (nodes := state.remembered(_uncontested, stamp, lambda: _uncontested(state, waiting))):
+    if not (nodes := state.cached(_uncontested, stamp, lambda: _uncontested(state, waiting))):
         return state.gpu.in_use
     elsewhere = _gpus_on(state, nodes)
     return {namespace: gpus - elsewhere[namespace] for namespace, gpus in state.gpu.in_use.items()}
@@ -79,7 +79,7 @@ def _uncontested(state: State, waiting: set[tuple[str, PodShape]]) -> frozenset[
 
 def _gpus_on(state: State, nodes: frozenset[str]) -> Counter[str]:
     """The GPUs in use on `nodes`, by namespace. Only the nodes that have changed are counted again."""
-    known, changed = state.residents.derived(_gpus_on)
+    known, changed = state.pods_by_node.cache_for(_gpus_on)
     if known.get("nodes") != nodes:
         known.update(nodes=nodes, by_node={}, total=Counter())
         changed |= nodes
@@ -87,7 +87,7 @@ def _gpus_on(state: State, nodes: frozenset[str]) -> Counter[str]:
     for node in changed & nodes:
         total.subtract(known["by_node"].get(node, ()))
         here = known["by_node"][node] = Counter[str]()
-        for pod in map(state.pods.__getitem__, state.residents.on(node)):
+        for pod in map(state.pods.__getitem__, state.pods_by_node.pods_on(node)):
             here[pod.namespace] += state.gpus_of(pod)
         total.update(here)
     changed.clear()

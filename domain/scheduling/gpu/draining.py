@@ -122,7 +122,7 @@ def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> Numbers:
     most = min(int(usage.allocatable[column].max()) // amount for column, amount in asked)
     most = 1 if wanted.shape.host_ports else min(most, wanted.pods)
     root = state.group_of(wanted.gang)
-    gang = wanted.gang if root is not None and state.has_bound(root) else ""
+    gang = wanted.gang if root is not None and state.has_bound_pods(root) else ""
     known, changed = cache_by_node(state, (gang, named, most, forecast.evicts_below))
     if "times" not in known:
         times, valid = (np.full(size, -NEVER) for size in ((2, most, len(usage)), (2, len(usage))))

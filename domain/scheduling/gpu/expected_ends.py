@@ -54,8 +54,8 @@ def ends_by_itself(pod: Pod) -> bool:
 
 
 def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
-    """`Residents.derived`, emptied when the nodes change, or an object that may set a deadline."""
-    known, changed = state.residents.derived(about)
+    """`PodsByNode.cache_for`, emptied when the nodes change, or an object that may set a deadline."""
+    known, changed = state.pods_by_node.cache_for(about)
     columns, revision = state.nodes.arranged(), (limits_revision(state), state.observed)
     if known.get("columns") is not columns or known["revision"] != revision:
         known.clear()
@@ -111,7 +111,7 @@ class Forecast:
     def _make(self, node: str) -> NodeForecast:
         state, now, endings, until = self.state, self.now, [], NEVER
         stuck, below = state.gpu.setbacks.stuck, self.evicts_below
-        for pod in (state.pods[key] for key in state.residents.on(node) if key not in stuck):
+        for pod in (state.pods[key] for key in state.pods_by_node.pods_on(node) if key not in stuck):
             since, deadline = _since(pod), deadline_of(state, pod, now)
             if below is not None and unit_priority(state, pod) < below and state.may_evict(pod):
                 since, deadline = 0, HAS_ROOM

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.state.gpu.minimum import leaders_are_enough
+from ganger.domain.state.gpu.minimum import followers_complete_minimum
 from ganger.domain.state.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.state.state import State
 
@@ -32,7 +32,7 @@ def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> t
 
 def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) -> list[Pod]:
     """The `pending` Pods of `group`, and the stand-ins that are tried with them."""
-    if group is None or not leaders_are_enough(state, group):
+    if group is None or not followers_complete_minimum(state, group):
         return list(pending)
     return [
         pod

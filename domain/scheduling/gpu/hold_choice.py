@@ -36,7 +36,7 @@ from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant
+from ganger.domain.state.unread_claims import evaluable_claimant
 
 
 class HoldChoice(NamedTuple):
@@ -238,7 +238,7 @@ def _with_wrong_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mas
     objects.usage = DeviceUsage()
     cycle = DeviceCycle(objects)
     try:
-        demands = dict.fromkeys(cycle.pre_filter(judged_claimant(state, pod)) for pod in claiming)
+        demands = dict.fromkeys(cycle.pre_filter(evaluable_claimant(state, pod)) for pod in claiming)
     except PodRefused:
         return wrong
     for demand in demands:

@@ -54,9 +54,9 @@ from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.demand_classes import DemandClass
-from ganger.domain.state.gpu.jobs import is_returning
+from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.gpu.part import HeldNodes
-from ganger.domain.state.gpu.pauses import doubled
+from ganger.domain.state.gpu.pauses import exponential_backoff
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -104,7 +104,8 @@ def logged_holds(state: State) -> Iterator[Reservation]:
 
 def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
     """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
-    returns = is_returning(state.gpu.jobs.get(entity.name), now)  # it never takes the hold of another gang
+    # It never takes the hold of another gang.
+    returns = is_in_return_window(state.gpu.jobs.get(entity.name), now)
     is_ahead = turn_to_hold(state, entity) < turn_to_hold(state, state.queue.entities[hold.entity])
     if is_ahead and (entity.is_short or (may_hold(state, entity, now) and not returns)):
         return True  # the entity has only let the holder go first
@@ -188,7 +189,7 @@ def why_no_hold(state: State, entity: Entity, now: int, like: Entity | None = No
 
 def fits_when_others_end(state: State, entity: Entity) -> bool:
     """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
-    known = state.remembered(fits_when_others_end, state.position, dict[str, bool])
+    known = state.cached(fits_when_others_end, state.position, dict[str, bool])
     if entity.name not in known:
         known[entity.name] = bool(Candidate(Forecast(state, state.at, entity.name), entity).soonest().room)
     return known[entity.name]
@@ -197,7 +198,7 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
 def _review_at(state: State, now: int) -> "_Review":
     """The review that is valid at `now`: as of the last event, or of the last timer that has passed since."""
     stamp = state.position, state.queue.newest_version
-    reviews = state.remembered(_review_at, stamp, lambda: [_Review(state, state.at)])
+    reviews = state.cached(_review_at, stamp, lambda: [_Review(state, state.at)])
     while reviews[-1].now < now and (timer := reviews[-1].timer) is not None and timer <= now:
         reviews.append(_Review(state, timer))
     return next((each for each in reversed(reviews) if each.now <= now), reviews[0])
@@ -361,7 +362,9 @@ class _Review:
         if not way or any(unit_priority(state, each.pod) <= entity.priority for each in way):
             return None
         pause = state.gpu.setbacks.holds.get(entity.name)
-        return self.now + doubled(max(self.now - held.since_us, SECOND), 0 if pause is None else pause.times)
+        return self.now + exponential_backoff(
+            max(self.now - held.since_us, SECOND), 0 if pause is None else pause.times
+        )
 
     def _is_in_time(self, end: int, since: int) -> bool:
         """Whether the credit from `since` until now is at least `holdFactor` times the wait until `end`."""
@@ -386,7 +389,7 @@ class _Review:
         times = [self._contenders.next_begin(), self._first_chance]
         if self._outcomes or self._kept:
             times += ends_of_kept_room(self._state, self._policy)
-            times += self._state.gpu.setbacks.ends()
+            times += self._state.gpu.setbacks.expiry_times()
         for name, found in self._outcomes.items():
             if isinstance(found, HoldChoice):
                 entity = self._state.queue.entities[name]

@@ -6,10 +6,11 @@ since the other members use their nodes in vain until then. No capacity is kept 
 service no longer wants (`wanted_pods`). A gang that has lost all its members keeps their capacity only if its
 job is known to replace them. A node that has refused the gang is kept, and another node beside it.
 
-For a gang that returns (`state/gpu/jobs`), `holdForLostMember` counts from the end of the backoff of its
-controller. After that, and after an eviction, it keeps its old nodes while its Pods wait, until its return
-ends; but none that another gang held when they were lost. If it loses all its members after its return, it
-keeps nothing. Nothing here may depend on the present holds, since those depend on the kept capacity.
+For a gang that returns (`state/gpu/job_records`), `holdForLostMember` counts from the end of the backoff of
+its controller. After that, and after an eviction, it keeps its old nodes while its Pods wait, until its
+return ends; but none that another gang held when they were lost. If it loses all its members after its
+return, it keeps nothing. Nothing here may depend on the present holds, since those depend on the kept
+capacity.
 """
 
 from collections import Counter
@@ -28,14 +29,19 @@ from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
 from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
 from ganger.domain.scheduling.nominated_nodes import reserving
-from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound, record_of
+from ganger.domain.state.gpu.job_records import backoff_of, is_being_bound, job_record_of, return_window_end
 from ganger.domain.state.gpu.part import JobRecord, namespace_of
 from ganger.domain.state.gpu.services import replicas_of
-from ganger.domain.state.gpu.vacancies import followers_beside, vacancy_of
+from ganger.domain.state.gpu.vacancies import follower_vacancies, vacancy_of
 from ganger.domain.state.objects import POD_GROUP, Group, Pod, Vacancy
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of, pods_wanted, still_wanted, will_replace
+from ganger.domain.state.wanted_pods import (
+    controller_of,
+    still_wanted_vacancies,
+    wanted_pod_count,
+    will_replace,
+)
 
 
 class _Expecting(NamedTuple):
@@ -83,14 +89,14 @@ def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
             pods = min(len(plan.times), sum(share.pods for share in plan.shares))
             replaced = _replaced_at(job) if until is not None and job.record and job.record.failures else None
             room = room._replace(successors=job.successors, expected_pods=pods, replaced_us=replaced)
-            return_end = None if _replaced_at(job) is None else end_of_return(job.record)
+            return_end = None if _replaced_at(job) is None else return_window_end(job.record)
             found.append(room._replace(yielding=frozenset(plan.yielding), return_end_us=return_end))
     return found
 
 
 def _replaced_at(job: _Expecting) -> int | None:
     """When the controller of a returning gang replaces its Pods; None if the gang does not return."""
-    last, end = max(each.since_us or 0 for each in job.vacancies), end_of_return(job.record)
+    last, end = max(each.since_us or 0 for each in job.vacancies), return_window_end(job.record)
     return None if job.record is None or end is None or end <= last else last + backoff_of(job.record)
 
 
@@ -100,8 +106,8 @@ def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Pla
     closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
     replaced, held = _replaced_at(job), set(job.record.held_by_others if job.record else ())
     is_pending = has_pods or _has_terminating_member(state, job.subject)  # which delays the backoff
-    last_chance = end_of_return(job.record) if is_pending and replaced is not None else None
-    has_lost_its_place = job.root is None and end_of_return(job.record) is not None
+    last_chance = return_window_end(job.record) if is_pending and replaced is not None else None
+    has_lost_its_place = job.root is None and return_window_end(job.record) is not None
     plan = _Plan(job, [], Counter(), [], set())
     for each in job.vacancies:
         assert each.since_us is not None
@@ -156,7 +162,7 @@ def _can_take(state: State, node: str, lost: Vacancy) -> bool:
 
 def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
     """The capacity for the followers of a `nominated` leader. They cannot be nominated before they exist."""
-    followers = followers_beside(state, nominated, str(nominated.nominated), state.at)
+    followers = follower_vacancies(state, nominated, str(nominated.nominated), state.at)
     if not followers:
         return []
     wanted = Wanted(state.entity_name(nominated), followers[0].shape, len(followers), 0)
@@ -170,7 +176,7 @@ def ends_of_kept_room(state: State, policy: GpuPolicy) -> Iterator[int]:
             begins = [each.since_us or 0 for each in job.vacancies]
             if (replaced := _replaced_at(job)) is not None:
                 begins.append(replaced)
-                yield end_of_return(job.record) or 0
+                yield return_window_end(job.record) or 0
             yield from (each + policy.hold_for_lost_member_us for each in begins)
 
 
@@ -180,7 +186,7 @@ def _expecting(state: State) -> list[_Expecting]:
         of_gangs = {each.pod for gang in gangs for each in gang.vacancies}
         return sorted([*gangs, *_services(state, of_gangs)], key=lambda each: -each.priority)
 
-    return state.remembered(_expecting, state.position, find)
+    return state.cached(_expecting, state.position, find)
 
 
 def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
@@ -201,7 +207,7 @@ def _gangs(state: State) -> Iterator[_Expecting]:
         elif lacks.expected:
             by_name[name] = [each for each in lacks.expected if each.since_us is not None]
     for node, absence in sorted(state.absent.items()):
-        for pod in map(state.pods.__getitem__, sorted(state.residents.on(node))):
+        for pod in map(state.pods.__getitem__, sorted(state.pods_by_node.pods_on(node))):
             if pod.group is not None and pod.key not in state.gpu.setbacks.stuck:
                 vacancy = vacancy_of(state, pod, state.shape_of(pod), node, absence.at)
                 by_name.setdefault(state.entity_name(pod), []).append(vacancy)
@@ -218,9 +224,9 @@ def _gangs(state: State) -> Iterator[_Expecting]:
             vacancies = [each for each in vacancies if not each.is_preempted]
         if not bound:
             vacancies = [each for each in vacancies if each.node and will_replace(objects, each)]
-        elif all(pods_wanted(objects, controller) == 0 for controller in bound):
+        elif all(wanted_pod_count(objects, controller) == 0 for controller in bound):
             continue
-        if wanted := still_wanted(objects, vacancies, bound, if_unknown=True):
+        if wanted := still_wanted_vacancies(objects, vacancies, bound, if_unknown=True):
             priority = max(each.priority for each in wanted) if root is None else root.priority
             yield _Expecting(name, priority, wanted, root if bound else None, record=record)
 
@@ -240,7 +246,9 @@ def _while_assumed(state: State, name: str, before: Sequence[Vacancy]) -> Iterat
 def _record_of_gang(state: State, name: str) -> JobRecord | None:
     """None also if its pending Pods are those of a rollout."""
     entity = state.queue.entities.get(name)
-    return state.gpu.jobs.get(name) if entity is None else record_of(state, next(state.pending_of(entity)))
+    return (
+        state.gpu.jobs.get(name) if entity is None else job_record_of(state, next(state.pending_of(entity)))
+    )
 
 
 def _running(state: State, root: Group) -> list[Pod]:

@@ -1,6 +1,7 @@
 """Queue order: priority, then gangs with kept capacity, gangs below their minimum, holders, then `order`.
 
-The settings `smallest` and `oldest` are in `Entity.order`. A refusal does not change the position of a gang.
+The settings `smallest` and `oldest` are in `Entity.sort_key`. A refusal does not change the position of a
+gang.
 
 `fair` merges the namespaces, each in the order `smallest`: the namespace that uses the fewest GPUs of
 contested nodes goes first, and between equals the namespace whose next gang is older. As a sort key, a gang
@@ -62,7 +63,7 @@ class GpuOrder:
         }
 
     def __call__(self, entity: Entity) -> Turn:
-        return self._turn(entity.order(), self._rooms.get(entity.name, _WITHOUT_ROOM))
+        return self._turn(entity.sort_key(), self._rooms.get(entity.name, _WITHOUT_ROOM))
 
     def goes_before_overdue(self, entity: Entity, overdue: Entity) -> bool:
         """Whether `entity` keeps its lead over the gang `overdue`, which otherwise counts as a holder."""

@@ -10,8 +10,8 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.scheduling.policy import PreemptionResult
 from ganger.domain.state.gpu.part import Pause
-from ganger.domain.state.gpu.pauses import doubled, preemption_pause
-from ganger.domain.state.gpu.stuck import is_told_to_stop
+from ganger.domain.state.gpu.pauses import exponential_backoff, preemption_pause
+from ganger.domain.state.gpu.stuck_pods import is_being_deleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -30,7 +30,10 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
     if now < pause.until_us:
         times, until = pause.times, pause.until_us
     elif pause.victims:
-        times, until = pause.times + 1, now + min(doubled(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US)
+        times, until = (
+            pause.times + 1,
+            now + min(exponential_backoff(_FIRST_PAUSE_US, pause.times), _LONGEST_PAUSE_US),
+        )
     else:
         return answer
     return PreemptionResult(
@@ -43,4 +46,4 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
 
 def _costs_nothing(state: State, victim: Pod, pause: Pause) -> bool:
     """The victim of another preemptor is spared if that one loses its nomination before the deletion."""
-    return is_told_to_stop(state, victim) or (victim.deletion is not None and victim.key in pause.victims)
+    return is_being_deleted(state, victim) or (victim.deletion is not None and victim.key in pause.victims)

@@ -30,7 +30,7 @@ from ganger.domain.scheduling.policy import (
     VictimChoice,
 )
 from ganger.domain.state.gpu.pauses import preemption_pause
-from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
+from ganger.domain.state.gpu.refusals import may_refuse_any_binding
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -59,7 +59,7 @@ class GpuRules(Policy):
         return decision
 
     def next_due(self, now: int, attempt: Attempt) -> int | None:
-        due = self.state.queue.next_due()
+        due = self.state.queue.next_due_time()
         if not self.state.queue.refused.lines or (due is not None and due <= now):
             return due
         if now not in self._idle_moments() and self.next_decision(now, attempt) is not None:
@@ -69,7 +69,7 @@ class GpuRules(Policy):
 
     def _idle_moments(self) -> list[int]:
         """The last time at which this State had no decision. A worker calls `next_due` with the same time."""
-        return self.state.remembered(GpuRules, self.state.position, list)
+        return self.state.cached(GpuRules, self.state.position, list)
 
     def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         return _in_nominated_domains(self.state, branch_of(self.state, tree, members, prepared))
@@ -93,7 +93,7 @@ class GpuRules(Policy):
         is_nominated = any(pod.nominated for pod in state.pending_of(entity))  # it has chosen its nodes
         if not is_nominated and (own := own.difference(last)):
             avoided.insert(0, [node for node in state.nodes.names() if node not in own])
-        blames_nodes = not may_be_denied_anywhere(refusals_of(state, entity))
+        blames_nodes = not may_refuse_any_binding(refusals_of(state, entity))
         return [GpuRules(state, nodes, is_worth_victims=blames_nodes) for nodes in avoided]
 
     def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:

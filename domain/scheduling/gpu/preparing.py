@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from ganger.domain.scheduling.gpu.followers import leader_subgroups
 from ganger.domain.scheduling.gpu.rack import with_rack
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.state.gpu.minimum import leaders_are_enough, needed_members
+from ganger.domain.state.gpu.minimum import followers_complete_minimum, irreplaceable_members
 from ganger.domain.state.state import State
 
 
@@ -15,14 +15,14 @@ def prepared(state: State, branch: GroupToTry) -> GroupToTry:
     if state.absent and branch.is_leaf:  # a Pod on a deleted node is lost, even before it is collected
         bound = state.members_of(branch.group.key).bound
         branch = branch._replace(bound=sum(state.pods[key].node not in state.absent for key in bound))
-    if branch.is_leaf and leaders_are_enough(state, branch.group):
+    if branch.is_leaf and followers_complete_minimum(state, branch.group):
         return branch._replace(leader_subgroups=leader_subgroups(state, branch.group, branch.members))
     return _with_needed(state, branch) if branch.is_leaf else branch
 
 
 def _with_needed(state: State, leaf: GroupToTry) -> GroupToTry:
     """`leaf` with the members of its minimum first. Those that no other can replace are among them."""
-    needed = needed_members(state, leaf.group)
+    needed = irreplaceable_members(state, leaf.group)
     if not (needed := needed and needed.intersection(pod.key for pod, _ in leaf.members)):
         return leaf
     minimum = max(leaf.group.min_count, leaf.bound + len(needed))

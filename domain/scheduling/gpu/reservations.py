@@ -30,20 +30,20 @@ def reservations(state: State, now: int) -> Sequence[Reservation]:
     def find() -> list[Reservation]:
         return [*kept_room(state, policy, now), *logged_holds(state)]
 
-    return state.remembered(reservations, (state.position, next_timer(state, now)), find)
+    return state.cached(reservations, (state.position, next_timer(state, now)), find)
 
 
 def next_timer(state: State, now: int) -> int | None:
     """The first time after `now` at which a reservation, pause or avoidance ends, or a release begins."""
     policy = state.policy
     assert policy is not None
-    timers = state.remembered(
+    timers = state.cached(
         next_timer,
         state.position,
         lambda: [
             *ends_of_kept_room(state, policy),
             *begins_of_releases(state, policy),
-            *state.gpu.setbacks.ends(),
+            *state.gpu.setbacks.expiry_times(),
         ],
     )
     return min((at for at in timers if at > now), default=None)
@@ -95,7 +95,7 @@ def is_kept_off_nodes(state: State, entity: Entity, now: int) -> bool:
     if not (blocking := reservations_blocking(state, entity.name, entity.priority, now)):
         return False
     stamp = reservations(state, now), state.nodes.arranged()
-    known = state.remembered(is_kept_off_nodes, stamp, dict[tuple[PodShape, str], bool])
+    known = state.cached(is_kept_off_nodes, stamp, dict[tuple[PodShape, str], bool])
     for shape in {pod.spec.shape for pod in state.pending_of(entity)}:
         for each in blocking:
             if (key := (shape, each.entity)) not in known:

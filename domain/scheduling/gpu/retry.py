@@ -33,14 +33,14 @@ def next_decision(
     # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
     if not (queue.refused.lines or reservations(state, now) or namespaces_compete(state)):
         return None if due is None else attempt(due)
-    refused_again: set[Hashable] = state.remembered(next_decision, _last_change(state, now), set)
+    refused_again: set[Hashable] = state.cached(next_decision, _last_change(state, now), set)
     # 2. Go through the entities that may fit, in their order.
     order = GpuOrder(state, now)
     for entity in candidates(state, now, order, due):
         if ahead_of is not None and not order.goes_before_overdue(entity, ahead_of):
             break
         # 3. The attempt of a new or changed entity is logged, whatever it finds.
-        if entity is due or queue.lane(entity, now) is Lane.ACTIVE:
+        if entity is due or queue.lane_of(entity, now) is Lane.ACTIVE:
             return attempt(entity)
         if not entity.rejected or entity.gate is not None:
             continue
@@ -79,7 +79,7 @@ def _exemptions(state: State, now: int) -> object:
     moment = now if any(each.admitted_us is not None for each in holders) else None
     # So can a gang whose pause has ended. Likewise, an avoided node can be tried again.
     setbacks = state.gpu.setbacks
-    ends = setbacks.ends()
+    ends = setbacks.expiry_times()
     avoided = ends and (dict(setbacks.device_errors), sorted(at for at in ends if at > now))
     return timed_rules(state, now), state.policy, deadlines, moment, avoided
 

@@ -25,7 +25,7 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import Placed
 from ganger.domain.scheduling.placements import candidates
 from ganger.domain.scheduling.victims import DisruptionUnit, allowances, charged_budgets
-from ganger.domain.state.gpu.minimum import needed_members
+from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
 
@@ -105,10 +105,10 @@ class VictimCosts:
                 by_leaf.setdefault(pods[0].group, []).append(number)
         gangs: dict[str, ElasticGang] = {}
         for leaf, members in by_leaf.items():
-            if (root := state.root_of(leaf).root) is not None and root.foreign:
+            if (root := state.chain_to_root(leaf).root) is not None and root.foreign:
                 gang = gangs.setdefault(root.subject, ElasticGang(root, [], {}))
                 gang.members.extend(members)
-                self._needed |= needed_members(state, state.groups[leaf])
+                self._needed |= irreplaceable_members(state, state.groups[leaf])
                 bound = map(state.pods.__getitem__, state.members_of(leaf).bound)
                 gang.terminating[leaf] = sum(pod.deletion is not None for pod in bound)
         return {

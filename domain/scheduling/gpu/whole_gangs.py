@@ -57,7 +57,7 @@ def _by_gang(state: State, pods: Iterable[Pod]) -> dict[str, tuple[Group, Counte
     """The roots of gangs of other systems, each with how many of `pods` are in each of its PodGroups."""
     gangs: dict[str, tuple[Group, Counter[str]]] = {}
     for leaf, count in Counter(pod.group for pod in pods if pod.group is not None).items():
-        root = state.root_of(leaf).root
+        root = state.chain_to_root(leaf).root
         if root is not None and root.foreign:
             gangs.setdefault(root.subject, (root, Counter()))[1][leaf] = count
     return gangs

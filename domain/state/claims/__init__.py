@@ -1,4 +1,4 @@
-"""The volumes and devices of a State: who claims them, and what decisions do to them.
+"""The volume claims and device claims of a State: which Pods use them, and how decisions change them.
 
 Start with `claim_index.py`.
 """

@@ -1,4 +1,4 @@
-"""What a decision writes into volumes and claims, and how that is kept until the API server shows it.
+"""The changes that a decision writes into volumes and claims, preserved until the API server shows them.
 
 Source: kube-scheduler 1.37, PreBind.
 """
@@ -35,11 +35,11 @@ class ChangedManifest(NamedTuple):
     manifest: dict[str, Any]
 
 
-def changed_by(state: State, change: ev.ClaimChange) -> ChangedManifest:
-    """The object that `change` writes, as it is afterwards. Raises CorruptLog if it cannot have happened."""
+def manifest_after_change(state: State, change: ev.ClaimChange) -> ChangedManifest:
+    """Return the manifest that `change` produces. Raise CorruptLog if it cannot have happened."""
     if isinstance(change, ev.VolumeChosen):
-        return _volume_chosen(state, change)
-    claim = _manifest(state, RESOURCE_CLAIM.name, change.claim)
+        return _manifest_after_volume_choice(state, change)
+    claim = _current_manifest(state, RESOURCE_CLAIM.name, change.claim)
     status = claim["status"] = claim.get("status") or {}
     is_allocated = status.get("allocation") is not None
     if is_allocated == isinstance(change, ev.DevicesAllocated):
@@ -47,12 +47,12 @@ def changed_by(state: State, change: ev.ClaimChange) -> ChangedManifest:
     match change:
         case ev.DevicesAllocated():
             status["allocation"] = msgspec.json.decode(change.allocation)
-            _include(claim["metadata"], "finalizers", DELETE_PROTECTION)
+            _append_if_missing(claim["metadata"], "finalizers", DELETE_PROTECTION)
         case ev.ClaimReserved():
             kind, name = change.consumer.partition("/")[0], change.consumer.rpartition("/")[2]
             if kind not in _CONSUMERS:
                 raise CorruptLog(f"{change.consumer} cannot use a ResourceClaim")
-            _include(status, "reservedFor", {**_CONSUMERS[kind], "name": name, "uid": change.uid})
+            _append_if_missing(status, "reservedFor", {**_CONSUMERS[kind], "name": name, "uid": change.uid})
         case ev.DevicesDeallocated():
             status.clear()
         case unknown:
@@ -60,70 +60,70 @@ def changed_by(state: State, change: ev.ClaimChange) -> ChangedManifest:
     return ChangedManifest(RESOURCE_CLAIM.name, change.claim, claim)
 
 
-def _volume_chosen(state: State, chosen: ev.VolumeChosen) -> ChangedManifest:
-    claim = _manifest(state, PERSISTENT_VOLUME_CLAIM.name, chosen.claim)
+def _manifest_after_volume_choice(state: State, chosen: ev.VolumeChosen) -> ChangedManifest:
+    claim = _current_manifest(state, PERSISTENT_VOLUME_CLAIM.name, chosen.claim)
     if chosen.volume is None:
         return ChangedManifest(
             PERSISTENT_VOLUME_CLAIM.name, chosen.claim, with_selected_node(claim, chosen.node)
         )
-    volume = _manifest(state, PERSISTENT_VOLUME.name, chosen.volume)
+    volume = _current_manifest(state, PERSISTENT_VOLUME.name, chosen.volume)
     if (other := state.volumes.volumes[chosen.volume].claim) not in (None, chosen.claim):
         raise CorruptLog(f"PersistentVolume {chosen.volume} belongs to the claim {other}")
     facts = state.volumes.claims[chosen.claim]
     return ChangedManifest(PERSISTENT_VOLUME.name, chosen.volume, with_claim_ref(volume, facts))
 
 
-def _manifest(state: State, kind: str, key: str) -> dict[str, Any]:
+def _current_manifest(state: State, kind: str, key: str) -> dict[str, Any]:
     kept = state.other_objects.get(kind, {}).get(key)
     if kept is None:
         raise CorruptLog(f"there is no {kind} {key}")
-    return kept.current()
+    return kept.current_manifest()
 
 
-def _include(holder: dict[str, Any], field: str, item: object) -> None:
-    items = holder.get(field) or ()
+def _append_if_missing(parent: dict[str, Any], field: str, item: object) -> None:
+    items = parent.get(field) or ()
     if item not in items:
-        holder[field] = [*items, item]
+        parent[field] = [*items, item]
 
 
-# Keeps what ganger has chosen for a volume or a claim until the API server shows it.
+# Preserves what ganger has chosen for a volume or a claim until the API server shows it.
 #
 # A decision changes the object in the State at once, so that no later decision gives the same volume or
 # device away. The watch can still bring versions from before the scheduler's write. They must not undo the
 # choice. So a StoredObject also has the manifest that was `observed` last, for as long as the two differ by a
 # choice.
 #
-# An observer tells only changes. So an update which repeats the observed manifest comes from the scheduler,
+# An observer reports only changes. So an update which repeats the observed manifest comes from the scheduler,
 # and withdraws the choice.
 
 
 _Manifest: TypeAlias = dict[str, Any]
 
 
-def keep_choice(kind: str, kept: StoredObject, chosen: bytes) -> None:
-    """`kept.body` was just observed. Put ganger's choice back into it from `chosen`, the previous body."""
-    before, seen = kept.observed, kept.body
-    kept.observed = b""
+def preserve_choice(kind: str, stored: StoredObject, chosen: bytes) -> None:
+    """Merge ganger's choice from `chosen`, the previous body, into the newly observed `stored.body`."""
+    before, seen = stored.observed, stored.body
+    stored.observed = b""
     if seen != before:
         decode = msgspec.json.decode
         merged = _MERGES[kind](decode(before), decode(chosen), decode(seen))
         if merged is not None:
-            kept.body, kept.observed = canonical_json(merged), seen
+            stored.body, stored.observed = canonical_json(merged), seen
 
 
-def _claim_ref(_: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:
+def _merge_claim_ref(_: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:
     if seen["spec"].get("claimRef"):
         return None
     return {**seen, "spec": {**seen["spec"], "claimRef": chosen["spec"]["claimRef"]}}
 
 
-def _selected_node(_: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:
+def _merge_selected_node(_: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:
     if seen["spec"].get("volumeName") or SELECTED_NODE in (seen["metadata"].get("annotations") or {}):
         return None
     return with_selected_node(seen, chosen["metadata"]["annotations"][SELECTED_NODE])
 
 
-def _devices(before: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:
+def _merge_allocation(before: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest | None:
     old, wanted, status = (each.get("status") or {} for each in (before, chosen, seen))
     if not status.get("allocation"):
         if old.get("allocation"):
@@ -137,9 +137,9 @@ def _devices(before: _Manifest, chosen: _Manifest, seen: _Manifest) -> _Manifest
 
 
 _MERGES: Final[Mapping[str, Callable[[_Manifest, _Manifest, _Manifest], _Manifest | None]]] = {
-    PERSISTENT_VOLUME.name: _claim_ref,
-    PERSISTENT_VOLUME_CLAIM.name: _selected_node,
-    RESOURCE_CLAIM.name: _devices,
+    PERSISTENT_VOLUME.name: _merge_claim_ref,
+    PERSISTENT_VOLUME_CLAIM.name: _merge_selected_node,
+    RESOURCE_CLAIM.name: _merge_allocation,
 }
 """Each function takes three manifests: the one observed before, the one with ganger's choice, and the one
 seen now. It returns the last with the choice added, or None if the server shows this or another choice."""

@@ -1,4 +1,4 @@
-"""Which Pods use which claims. All of it is derived from the Pods, the groups and the claims of a State."""
+"""An index of the Pods that use each claim, derived from the Pods, groups and claims of a State."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -41,7 +41,7 @@ class ClaimIndex:
         """Whether a pending Pod has volumes or `resourceClaims`."""
         return bool(self._named_by)
 
-    def pending_for(self, claim: str) -> list[str]:
+    def pending_pods_of(self, claim: str) -> list[str]:
         """The keys of the pending Pods that may use the claim with this subject, sorted."""
         return sorted(self._pending.get(claim, ()))
 
@@ -58,7 +58,7 @@ class ClaimIndex:
     def remove_pending(self, pod: str) -> None:
         self.gates.pop(pod, None)
         for claim in self._named_by.pop(pod):
-            _drop(self._pending, claim, pod)
+            _remove_from_index(self._pending, claim, pod)
 
     def add_on_node(self, pod: str, node: str, volumes: VolumeNeeds) -> None:
         self._pods_on.setdefault(node, {})[pod] = volumes
@@ -67,8 +67,8 @@ class ClaimIndex:
 
     def remove_from_node(self, pod: str, node: str) -> None:
         for claim in dict.fromkeys(self._pods_on[node][pod].claim_keys(pod)):
-            _drop(self._users, claim, pod)
-        _drop(self._pods_on, node, pod)
+            _remove_from_index(self._users, claim, pod)
+        _remove_from_index(self._pods_on, node, pod)
 
 
 def claims_named_by(pod: Claimant) -> Iterator[str]:
@@ -82,7 +82,7 @@ def claims_named_by(pod: Claimant) -> Iterator[str]:
         yield from claims_named_by(pod.group)
 
 
-def _drop(index: dict[str, dict[str, Any]], key: str, pod: str) -> None:
+def _remove_from_index(index: dict[str, dict[str, Any]], key: str, pod: str) -> None:
     del index[key][pod]
     if not index[key]:
         del index[key]

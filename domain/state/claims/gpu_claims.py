@@ -24,8 +24,8 @@ from ganger.domain.kube.resources import GPU_DEVICES
 from ganger.domain.state.objects import Pod
 
 
-class Counted(NamedTuple):
-    """A Pod has `gpus` beside those in its requests, by the ResourceClaims with the keys `claims`."""
+class ClaimedGpus(NamedTuple):
+    """The `gpus` that a Pod gets, beyond its requests, through the ResourceClaims with the keys `claims`."""
 
     gpus: int
     shape: PodShape
@@ -41,7 +41,7 @@ class GpuClaims:
         self.classes: dict[str, DeviceClassFacts] = {}
         self.most_on_a_node = 0
         """What a claim for all devices counts."""
-        self.pods: dict[str, Counted] = {}
+        self.pods: dict[str, ClaimedGpus] = {}
         self.users: dict[str, set[str]] = {}
         """The keys of the Pods that name each claim."""
 
@@ -50,8 +50,8 @@ class GpuClaims:
         other.pods, other.users = self.pods.copy(), {key: pods.copy() for key, pods in self.users.items()}
         return other
 
-    def on_node(self, devices: DeviceObjects, node: str) -> int:
-        """How many GPUs the ResourceSlices give to `node` alone."""
+    def count_node_gpus(self, devices: DeviceObjects, node: str) -> int:
+        """Return the number of GPUs that the ResourceSlices give to `node` alone."""
         from ganger.domain.devices.picks import selector_answer  # CEL is slow to import
 
         return sum(
@@ -64,8 +64,11 @@ class GpuClaims:
             if device.reach.node_name == node
         )
 
-    def count(self, devices: DeviceObjects, pod: Pod) -> Counted | None:
-        """Of alternatives, the first counts. None if no change of a claim can give `pod` a GPU."""
+    def count_pod_gpus(self, devices: DeviceObjects, pod: Pod) -> ClaimedGpus | None:
+        """Count the GPUs that `pod` claims; None if no change of a claim can give it one.
+
+        Of a request with alternatives, the first counts.
+        """
         if not self.classes:
             return None
         generated = dict(pod.generated)
@@ -86,10 +89,12 @@ class GpuClaims:
         if not claims and not served:
             return None
         gpus = claimed + sum(amount for name, amount in served.items() if not is_gpu(name, self.named))
-        return Counted(gpus, _with_devices(pod.spec.shape, claimed + sum(served.values())), claims)
+        return ClaimedGpus(
+            gpus, _shape_with_gpu_devices(pod.spec.shape, claimed + sum(served.values())), claims
+        )
 
     def add(self, devices: DeviceObjects, pod: Pod) -> None:
-        if (counted := self.count(devices, pod)) is not None:
+        if (counted := self.count_pod_gpus(devices, pod)) is not None:
             self.pods[pod.key] = counted
             for claim in counted.claims:
                 self.users.setdefault(claim, set()).add(pod.key)
@@ -101,10 +106,10 @@ class GpuClaims:
                 del self.users[claim]
 
 
-def classes_for_gpus(
+def gpu_device_classes(
     classes: Iterable[DeviceClassFacts], named: tuple[str, ...]
 ) -> dict[str, DeviceClassFacts]:
-    """A DeviceClass is for GPUs by its name, or by the extended resource that it serves."""
+    """Return the DeviceClasses whose name, or whose extended resource, is that of a GPU."""
     return {
         each.name: each
         for each in classes
@@ -114,7 +119,7 @@ def classes_for_gpus(
 
 
 @lru_cache(maxsize=1024)
-def _with_devices(shape: PodShape, count: int) -> PodShape:
+def _shape_with_gpu_devices(shape: PodShape, count: int) -> PodShape:
     if not count:
         return shape
     requests = tuple(sorted((*shape.requests, (GPU_DEVICES, count))))

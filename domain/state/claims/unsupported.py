@@ -13,16 +13,16 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import used_claims
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import unread_for_devices, unread_for_volumes
+from ganger.domain.state.unread_claims import unread_device_kinds, unread_volume_kinds
 
 NO_EXTENDED_RESOURCES: Final = (
     "ganger does not allocate extended resources from a DeviceClass: use a ResourceClaimTemplate"
 )
 
 
-def unsupported_claim(state: State, pod: Pod) -> str | None:
-    """Why ganger refuses `pod` on any node; None if it does not."""
-    if unread := next(chain(unread_for_volumes(state, pod), unread_for_devices(state, pod)), None):
+def unsupported_claim_message(state: State, pod: Pod) -> str | None:
+    """Return why ganger refuses `pod` on every node for its claims; None if it does not."""
+    if unread := next(chain(unread_volume_kinds(state, pod), unread_device_kinds(state, pod)), None):
         return f"ganger cannot evaluate the claims of this Pod: it has not read all {unread.resource}"
     try:
         claims = used_claims(state.claimant(pod), state.devices.claims)
@@ -37,24 +37,24 @@ def unsupported_claim(state: State, pod: Pod) -> str | None:
             return (
                 f"ResourceClaim {used.facts.key} belongs to a PodGroup: ganger reserves claims only for Pods"
             )
-        if reason := _unsupported_device(used.facts.key, used.facts.devices):
+        if reason := _unsupported_device_message(used.facts.key, used.facts.devices):
             return reason
     return None
 
 
-def unsupported_choice(chosen: Iterable[ev.ClaimPayload]) -> str | None:
-    """Why ganger could not write the devices that an attempt has `chosen`; None if it could."""
+def unsupported_choice_message(chosen: Iterable[ev.ClaimPayload]) -> str | None:
+    """Return why ganger cannot write the devices that an attempt has `chosen`; None if it can."""
     for each in chosen:
         if isinstance(each, ev.ResourceClaimAdded):
             return NO_EXTENDED_RESOURCES
         if isinstance(each, ev.DevicesAllocated):
             devices = allocation_of(msgspec.json.decode(each.allocation)).devices
-            if reason := _unsupported_device(each.claim, devices):
+            if reason := _unsupported_device_message(each.claim, devices):
                 return reason
     return None
 
 
-def _unsupported_device(claim: str, devices: Iterable[AllocatedDevice]) -> str | None:
+def _unsupported_device_message(claim: str, devices: Iterable[AllocatedDevice]) -> str | None:
     rule = "ganger does not allocate devices with binding conditions"
     found = (each.device_id for each in devices if each.binding_conditions)
     return next((f"ResourceClaim {claim}: {rule}, such as {device}" for device in found), None)

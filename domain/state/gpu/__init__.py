@@ -1,4 +1,4 @@
-"""What a State remembers for the policy `gpu`. The rules that read it are in `scheduling/gpu`.
+"""The data of the policy `gpu` in a State. The rules that read it are in `scheduling/gpu`.
 
 Start with `part.py`, which has the fields, and `fold.py`, which changes them.
 """

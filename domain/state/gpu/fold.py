@@ -1,4 +1,4 @@
-"""How events change the part of a State that belongs to the policy `gpu`.
+"""The reducers for the part of a State that belongs to the policy `gpu`.
 
 Holds are folded here. `scheduling/gpu/holds` decides them.
 """
@@ -12,16 +12,16 @@ from msgspec.structs import replace
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu import closures, jobs, pauses, refusals, stuck
+from ganger.domain.state.gpu import job_records, node_closures, pauses, refusals, stuck_pods
 from ganger.domain.state.gpu.part import HeldNodes, Setbacks
-from ganger.domain.state.gpu.vacancies import KEY_OF_POD, note_all_vacancies, reduce_noting_vacancies
+from ganger.domain.state.gpu.vacancies import POD_KEY_FIELDS, reduce_with_vacancies, refresh_all_vacancies
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.domain.state.requeueing import update_pod_entity
 from ganger.domain.state.state import State
 
 
-def _nodes_held(state: State, held: ev.NodesHeld, _: int, at: int) -> None:
+def _apply_nodes_held(state: State, held: ev.NodesHeld, _: int, at: int) -> None:
     part, entity = state.gpu, state.queue.entities.get(held.entity)
     if entity is None:
         raise CorruptLog(f"{held.entity} cannot hold nodes: it is not in the queue")
@@ -34,11 +34,11 @@ Reducer: TypeAlias = Callable[[State, Any, int, int], None]
 """Called with State, payload, position and time."""
 
 REDUCERS: Final[Mapping[type[ev.Fact], Reducer]] = {
-    ev.NodesHeld: _nodes_held,
-    ev.HoldPaused: pauses.paused,
-    ev.PreemptionPaused: pauses.paused,
-    ev.NodeRefused: refusals.node_refused,
-    ev.PodStuck: stuck.pod_stuck,
+    ev.NodesHeld: _apply_nodes_held,
+    ev.HoldPaused: pauses.apply_paused,
+    ev.PreemptionPaused: pauses.apply_paused,
+    ev.NodeRefused: refusals.apply_node_refused,
+    ev.PodStuck: stuck_pods.apply_pod_stuck,
 }
 """For the events that only this policy has."""
 
@@ -47,33 +47,33 @@ def reduce_under_policy(reduce: Reducer, state: State, payload: ev.Payload, posi
     """Call `reduce` for `payload`, and record what the event means to the policy."""
     part = state.gpu
     setbacks = part.setbacks
-    field = "pod" if isinstance(payload, ev.PodBound) else KEY_OF_POD.get(type(payload))
+    field = "pod" if isinstance(payload, ev.PodBound) else POD_KEY_FIELDS.get(type(payload))
     key = getattr(payload, field) if field and state.read_objects else None
-    before = None if key is None else jobs.before_event(state, key, payload)
+    before = None if key is None else job_records.capture_pod_before(state, key, payload)
     follows_pods = part.holds or setbacks.refusals or setbacks.device_errors or setbacks.preemptions
-    if follows_pods and type(payload) in KEY_OF_POD:
-        _reduce_for_pod(reduce, state, payload, position, at)
+    if follows_pods and type(payload) in POD_KEY_FIELDS:
+        _reduce_pod_event(reduce, state, payload, position, at)
     elif isinstance(payload, ev.NodeUpdated | ev.NodeDeleted) and setbacks.has_refusing_nodes:
-        _reduce_for_node(reduce, state, payload, position, at)
+        _reduce_node_event(reduce, state, payload, position, at)
     else:
-        reduce_noting_vacancies(reduce, state, payload, position, at)
+        reduce_with_vacancies(reduce, state, payload, position, at)
     if key is not None:
-        jobs.after_event(state, key, before, payload, at)
+        job_records.update_job_record(state, key, before, payload, at)
     elif (part.jobs or part.failures) and isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
-        jobs.owner_changed(state, payload)
+        job_records.on_owner_changed(state, payload)
     if part.ahead:
         _reorder_returning_pods(state, f"Pod/{key}", position, at, is_new=before is None)
     if part.holds:
         _drop_ended_holds(state, payload, at)
     if setbacks.stuck:
-        stuck.drop_stopped(state)
+        stuck_pods.drop_stopped_pods(state)
     if type(payload) is ev.PodEvicted and part.policy is not None:
-        pauses.count_victim(state, payload)
+        pauses.record_victim(state, payload)
     if setbacks.preemptions or setbacks.holds:
         if type(payload) is ev.PodUpdated and payload.spared:
-            pauses.victim_spared(state, payload.key)
+            pauses.on_victim_spared(state, payload.key)
         if isinstance(payload, ev.PodBound):  # or BindingCompleted
-            pauses.pod_bound(state, state.pods[payload.pod])
+            pauses.on_pod_bound(state, state.pods[payload.pod])
         pauses.drop_ended_pauses(state)
 
 
@@ -84,7 +84,7 @@ def _reorder_returning_pods(state: State, changed: str, position: int, at: int, 
     moved = sorted(name for name, (end, _) in ahead.items() if end <= at) if some_end else []
     for name in moved:
         del ahead[name]
-    if changed in ahead and changed not in entities and not jobs.is_being_bound(state, changed):
+    if changed in ahead and changed not in entities and not job_records.is_being_bound(state, changed):
         del ahead[changed]
     elif changed in ahead and is_new:
         moved.append(changed)
@@ -93,31 +93,33 @@ def _reorder_returning_pods(state: State, changed: str, position: int, at: int, 
             update_pod_entity(state, name, state.pods[entities[name].key], position, at)
 
 
-def _reduce_for_pod(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
-    key = getattr(payload, KEY_OF_POD[type(payload)])
+def _reduce_pod_event(reduce: Reducer, state: State, payload: ev.Payload, position: int, at: int) -> None:
+    key = getattr(payload, POD_KEY_FIELDS[type(payload)])
     before = state.pods.get(key)
     was_on = None if before is None or before.terminal else before.node
     had_started = before is not None and before.started_us is not None
-    reduce_noting_vacancies(reduce, state, payload, position, at)
+    reduce_with_vacancies(reduce, state, payload, position, at)
     if (pod := state.pods.get(key, before)) is None:
         return
     if state.gpu.setbacks.has_refusing_nodes:
         # A kubelet sets the start time when it admits a Pod, but also when it rejects and fails it.
         has_started = pod.started_us is not None and pod.phase != "Failed"
         is_admitted = was_on is not None and has_started and not had_started
-        refusals.pod_changed(state, pod, is_admitted=is_admitted)
-        closures.pod_changed(state, pod, position, was_placed=was_on is not None, is_admitted=is_admitted)
+        refusals.on_pod_changed(state, pod, is_admitted=is_admitted)
+        node_closures.on_pod_changed(
+            state, pod, position, was_placed=was_on is not None, is_admitted=is_admitted
+        )
     is_on = pod.node if key in state.pods and not pod.terminal else None
     if was_on != is_on:
-        _count_passes(state, pod, was_on or str(is_on), has_come=was_on is None)
+        _count_hold_bypasses(state, pod, was_on or str(is_on), has_come=was_on is None)
         if is_on is not None:
-            pauses.pod_came(state, pod, is_on)
+            pauses.on_pod_placed(state, pod, is_on)
 
 
-def _reduce_for_node(
+def _reduce_node_event(
     reduce: Reducer, state: State, changed: ev.NodeUpdated | ev.NodeDeleted, position: int, at: int
 ) -> None:
-    """Look for signs of a repair. To uncordon a node is the way to say that it works again."""
+    """Apply a node event, and reopen the node if it shows signs of a repair, such as an uncordon."""
     node = changed.key
     is_relevant = node in state.nodes and getattr(changed, "object", None) is not UNSET
     before = state.nodes.facts(node) if is_relevant else None
@@ -127,25 +129,25 @@ def _reduce_for_node(
     now = state.nodes.facts(node) if node in state.nodes else None
     forgets = now is None or (before.unschedulable and not now.unschedulable)
     if now is None or forgets or (now.allocatable, now.taints) != (before.allocatable, before.taints):
-        refusals.node_changed(state, node, position, at, forgets=forgets)
-        closures.node_changed(state, node, at, forgets=forgets)
+        refusals.on_node_changed(state, node, position, at, forgets=forgets)
+        node_closures.on_node_changed(state, node, at, forgets=forgets)
 
 
-def begin_anew(state: State, at: int) -> None:
-    """Bring the part up to date after the policy or the scheduler names have changed."""
+def reset_for_policy(state: State, at: int) -> None:
+    """Rebuild `state.gpu` after the policy or the scheduler names have changed."""
     part = state.gpu
     part.in_use = {}
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
-            part.count(pod.node, pod, 1, state.gpus_of)
+            part.update_usage(pod.node, pod, 1, state.gpus_of)
     if part.policy is None:
         part.holds, part.turns, part.setbacks = {}, {}, Setbacks()
         part.jobs, part.ahead, part.failures = {}, {}, {}
-    note_all_vacancies(state, at)
+    refresh_all_vacancies(state, at)
 
 
 def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
-    """A hold ends without an event of its own when its gang starts, preempts, is gated or is gone.
+    """Drop the holds of gangs that have started, preempt, are gated or are gone. No event marks that.
 
     If the gang has got its nodes by the attempt `after`, its namespace has had its turn.
     """
@@ -160,8 +162,8 @@ def _drop_ended_holds(state: State, after: ev.Payload, at: int) -> None:
                 part.turns[entity.namespace] = at
 
 
-def _count_passes(state: State, pod: Pod, node: str, *, has_come: bool) -> None:
-    """`pod` has come to `node`, or has left it. Count the higher priorities that pass the holds there.
+def _count_hold_bypasses(state: State, pod: Pod, node: str, *, has_come: bool) -> None:
+    """Count the higher priorities that start on a held `node`, as `pod` comes to it or leaves it.
 
     The count begins again whenever another Pod leaves, since the hold has then made progress.
     """

@@ -1,4 +1,4 @@
-"""What the policy `gpu` counts toward the minimum of a gang, beyond the number of its Pods."""
+"""The rules of the policy `gpu` for a gang's minimum beyond its Pod count: leaders, tasks and ranks."""
 
 from collections import Counter
 from collections.abc import Hashable
@@ -17,12 +17,12 @@ INDEX_LABELS: Final = frozenset(
         "volcano.sh/task-index",
     }
 )
-OWN_LABELS: Final = frozenset({"statefulset.kubernetes.io/pod-name"})
+POD_NAME_LABELS: Final = frozenset({"statefulset.kubernetes.io/pod-name"})
 """With INDEX_LABELS, the labels in which Pods of one template differ."""
-_OF_ONE_POD: Final = INDEX_LABELS | OWN_LABELS
+_PER_POD_LABELS: Final = INDEX_LABELS | POD_NAME_LABELS
 
 
-def leaders_are_enough(state: State, root: Group) -> bool:
+def followers_complete_minimum(state: State, root: Group) -> bool:
     """Whether `root` lacks its minimum, but reaches it with the followers of its pending leaders.
 
     Followers are created only once their leader has a node. So the policy `gpu` tries such a gang anyway.
@@ -33,10 +33,10 @@ def leaders_are_enough(state: State, root: Group) -> bool:
     expected = sum(
         each.count for each in root.followers if f"{root.namespace}/{each.leader}" in members.pending
     )
-    return members.created < root.min_count <= members.created + expected
+    return members.created_count < root.min_count <= members.created_count + expected
 
 
-def lacks_task(state: State, root: Group) -> bool:
+def is_below_task_minimum(state: State, root: Group) -> bool:
     """Whether a task of `root`, which has not started, has fewer Pods than its minimum."""
     members = state.members_of(root.key)
     if not root.task_minimums or state.policy is None or members.bound:
@@ -46,14 +46,14 @@ def lacks_task(state: State, root: Group) -> bool:
     return bool(tasks) and any(tasks[task] < count for task, count in root.task_minimums)
 
 
-def needed_members(state: State, group: Group) -> frozenset[str]:
+def irreplaceable_members(state: State, group: Group) -> frozenset[str]:
     """The keys of the members of a PodGroup for which no other member can stand in.
 
     These are, as far as the minimum has places for them: the minimum of each task, the Pods that are the only
     ones of their templates, and index 0. Empty if the group needs all its members anyway.
     """
     members = state.members_of(group.key)
-    if group.policy != "gang" or (members.created <= group.min_count and not group.task_minimums):
+    if group.policy != "gang" or (members.created_count <= group.min_count and not group.task_minimums):
         return frozenset()
     found = (state.pods[key] for key in (*members.bound, *members.pending))
     pods = sorted(
@@ -65,8 +65,8 @@ def needed_members(state: State, group: Group) -> frozenset[str]:
         for task, count in group.task_minimums
         for pod in [each for each in pods if _task_of(each) == task][:count]
     }
-    templates = Counter(map(_template_of, pods))
-    alone = {pod.key for pod in pods if templates[_template_of(pod)] == 1}
+    templates = Counter(map(_template_key, pods))
+    alone = {pod.key for pod in pods if templates[_template_key(pod)] == 1}
     for more in (alone, {pod.key for pod in pods if _is_index_zero(pod)}):
         if len(needed | more) <= group.min_count:
             needed |= more
@@ -81,6 +81,6 @@ def _is_index_zero(pod: Pod) -> bool:
     return any(value == "0" and key in INDEX_LABELS for key, value in pod.labels)
 
 
-def _template_of(pod: Pod) -> Hashable:
-    labels = tuple(each for each in pod.labels if each[0] not in _OF_ONE_POD)
+def _template_key(pod: Pod) -> Hashable:
+    labels = tuple(each for each in pod.labels if each[0] not in _PER_POD_LABELS)
     return pod.spec.shape.requests, pod.spec.shape.images, labels

@@ -1,4 +1,4 @@
-"""What a State remembers for the policy `gpu`. Under another policy, only the indexes are filled."""
+"""The data of the policy `gpu` in a State. Under another policy, only the indexes are filled."""
 
 from collections.abc import Callable, Hashable, Iterable
 from copy import copy
@@ -17,7 +17,7 @@ LONGEST_BACKOFF_US: Final = 300 * SECOND
 """After this time at the latest, a job tries a refusing node again if it cannot do without it."""
 
 
-class Residents:
+class PodsByNode:
     """The keys of the Pods that are on nodes and have not ended. A node need not exist."""
 
     def __init__(self, pods: Iterable[Pod]) -> None:
@@ -27,14 +27,14 @@ class Residents:
             if pod.node is not None and not pod.terminal:
                 self.add(pod.node, pod.key)
 
-    def on(self, node: str) -> Iterable[str]:
+    def pods_on(self, node: str) -> Iterable[str]:
         """The keys of the Pods on `node`, in no fixed order."""
         return self._keys.get(node, ())
 
-    def derived(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
+    def cache_for(self, about: Hashable) -> tuple[dict[str, Any], set[str]]:
         """The caller's cache under the key `about`, and a set that collects the nodes on which Pods change.
 
-        Only the most recently used caches are kept.
+        Only the most recently used caches are retained.
         """
         self._derived[about] = found = self._derived.pop(about, ({}, set()))
         if len(self._derived) > _CACHES:
@@ -50,7 +50,7 @@ class Residents:
         self.note(node)
 
     def note(self, node: str) -> None:
-        """Tell the caches that a Pod on `node` has changed."""
+        """Mark `node` as changed in all caches."""
         for _, changed in self._derived.values():
             changed.add(node)
 
@@ -68,7 +68,7 @@ class HeldNodes(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class GpuPart:
-    """`gpu.fold` changes the fields. Their values are frozen, so a copy can share them."""
+    """The fields of the policy `gpu`, set by `gpu.fold`. The values are frozen, so copies share them."""
 
     def __init__(self) -> None:
         self.policy: GpuPolicy | None = None
@@ -79,7 +79,7 @@ class GpuPart:
         """By namespace: when its last holder got its nodes."""
         self.setbacks = Setbacks()
         self.jobs: dict[str, JobRecord] = {}
-        """By the subject of a job (`jobs.job_of`)."""
+        """By the subject of a job (`job_records.job_subject_of`)."""
         self.failures: dict[str, int] = {}
         """By subject, the failed Pods of a suspended Job, if its status ignores some. It still backs off."""
         self.ahead: dict[str, tuple[int, int]] = {}
@@ -95,7 +95,7 @@ class GpuPart:
         """The keys of the Pods on nodes that are being deleted, in no fixed order."""
         self.replicas: dict[str, tuple[set[str], set[str]]] | None = None
         """The index behind `services.replicas_of`, which makes it when it is first needed."""
-        self._residents: Residents | None = None
+        self._residents: PodsByNode | None = None
 
     def copy(self) -> "GpuPart":
         other = copy(self)
@@ -105,14 +105,14 @@ class GpuPart:
         other.setbacks, other.replicas, other._residents = self.setbacks.copy(), None, None
         return other
 
-    def residents(self, pods: Iterable[Pod]) -> Residents:
-        """The Pods on each node. `pods` are all Pods of the State."""
+    def pods_by_node(self, pods: Iterable[Pod]) -> PodsByNode:
+        """Return the index, built on first use from `pods`, which are all Pods of the State."""
         if self._residents is None:
-            self._residents = Residents(pods)
+            self._residents = PodsByNode(pods)
         return self._residents
 
-    def count(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
-        """`count` Pods like `pod` have come to `node`. With -1, `pod` has left it."""
+    def update_usage(self, node: str, pod: Pod, count: int, gpus_of: Callable[[Pod], int]) -> None:
+        """Record that `count` Pods like `pod` have come to `node`, or with -1 that `pod` has left it."""
         if self._residents is not None:
             (self._residents.add if count > 0 else self._residents.remove)(node, pod.key)
         if count < 0:
@@ -124,8 +124,8 @@ class GpuPart:
             if total:
                 self.in_use[pod.namespace] = total
 
-    def note_change(self, node: str) -> None:
-        """A Pod on `node` is expected to end at another time now."""
+    def mark_node_changed(self, node: str) -> None:
+        """Record that the expected end of a Pod on `node` has changed."""
         if self._residents is not None:
             self._residents.note(node)
 
@@ -137,7 +137,7 @@ def namespace_of(job: str) -> str:
     return job.split("/")[1]
 
 
-class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class NodeRefusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """`node` has refused Pods of one job `times` in a row, last the Pod `pod` at `at_us`, for `reason`."""
 
     node: str
@@ -152,7 +152,7 @@ class Refusal(msgspec.Struct, frozen=True, gc=False, array_like=True):
     was_late: bool = False
     """Whether other members of the gang were on nodes by then."""
     message: str = ""
-    """What the API server has answered to a refused binding."""
+    """The API server's answer to a refused binding."""
 
     @property
     def backoff_end_us(self) -> int:
@@ -221,12 +221,12 @@ class JobRecord(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Setbacks(msgspec.Struct, array_like=True):
-    """The values in the fields are frozen."""
+    """Stuck Pods, refusing nodes and pauses. The values in the fields are frozen."""
 
     stuck: dict[str, int] = {}
     """Since when each stuck Pod has been stuck, by its key."""
-    refusals: dict[str, tuple[Refusal, ...]] = {}
-    """By the subject of a job (`jobs.job_of`), the oldest first."""
+    refusals: dict[str, tuple[NodeRefusal, ...]] = {}
+    """By the subject of a job (`job_records.job_subject_of`), the oldest first."""
     device_errors: dict[str, DeviceErrors] = {}
     """By node."""
     preemptions: dict[str, Pause] = {}
@@ -237,7 +237,7 @@ class Setbacks(msgspec.Struct, array_like=True):
     def has_refusing_nodes(self) -> bool:
         return bool(self.refusals or self.device_errors)
 
-    def ends(self) -> list[int]:
+    def expiry_times(self) -> list[int]:
         """The times at which a node can be tried again, or a pause ends, without an event."""
         if not (self.refusals or self.device_errors or self.preemptions or self.holds):
             return []
@@ -251,5 +251,5 @@ class Setbacks(msgspec.Struct, array_like=True):
     def copy(self) -> "Setbacks":
         return Setbacks(*map(dict, msgspec.structs.astuple(self)))
 
-    def sorted(self) -> "Setbacks":
+    def sorted_copy(self) -> "Setbacks":
         return Setbacks(*(dict(sorted(each.items())) for each in msgspec.structs.astuple(self)))

@@ -4,7 +4,12 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log import events as ev
-from ganger.domain.state.gpu.jobs import has_run_properly, has_started, is_being_bound, job_of_entity
+from ganger.domain.state.gpu.job_records import (
+    has_run_long_enough,
+    has_started,
+    is_being_bound,
+    job_subject_of_entity,
+)
 from ganger.domain.state.gpu.part import Pause
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -12,8 +17,8 @@ from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import controller_of
 
 
-def doubled(length: int, times: int) -> int:
-    """`length`, doubled so many `times`. The limit keeps a time within 64 bits."""
+def exponential_backoff(length: int, times: int) -> int:
+    """Return `length`, doubled `times` times, and capped so that a time fits in 64 bits."""
     return min(length << min(times, 60), 2**52)
 
 
@@ -21,10 +26,14 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
     """The record of the evictions for `entity`, with the longest pause among the single Pods of its job."""
     preemptions = state.gpu.setbacks.preemptions
     own = preemptions.get(entity.name)
-    if own is None and state.gpu.jobs and (record := state.gpu.jobs.get(job_of_entity(state, entity))):
-        has_paid = has_run_properly(record.whole_us, state.at)
+    if (
+        own is None
+        and state.gpu.jobs
+        and (record := state.gpu.jobs.get(job_subject_of_entity(state, entity)))
+    ):
+        has_paid = has_run_long_enough(record.whole_us, state.at)
         own = None if has_paid else record.pause  # its earlier Pods had evicted, and lost their nodes again
-    if not preemptions or (job := _controller(state, entity)) is None:
+    if not preemptions or (job := _single_pod_controller(state, entity)) is None:
         return own
     of_job = (each for each in preemptions.values() if each.job == job)
     if (longest := max(of_job, key=lambda each: (each.until_us, each.refilled), default=None)) is None:
@@ -34,11 +43,11 @@ def preemption_pause(state: State, entity: Entity) -> Pause | None:
     return replace(longest, victims=own.victims, refilled=refilled)
 
 
-def _controller(state: State, entity: Entity) -> str | None:
+def _single_pod_controller(state: State, entity: Entity) -> str | None:
     return controller_of(state.pods[entity.key]) if entity.is_pod else None
 
 
-def paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
+def apply_paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
     if (entity := state.queue.entities.get(pause.entity)) is None:
         raise CorruptLog(f"{pause.entity} cannot be paused: it is not in the queue")
     if state.policy is None:
@@ -48,30 +57,30 @@ def paused(state: State, pause: ev.Paused, _: int, __: int) -> None:
         setbacks.holds[entity.name] = Pause(setbacks.holds.get(entity.name, Pause()).times + 1, pause.until)
         return
     before = preemption_pause(state, entity) or Pause()
-    times, job = before.times + (pause.until > before.until_us), _controller(state, entity)
+    times, job = before.times + (pause.until > before.until_us), _single_pod_controller(state, entity)
     setbacks.preemptions[entity.name] = Pause(times, pause.until, refilled=before.refilled, job=job)
-    if (record := state.gpu.jobs.get(name := job_of_entity(state, entity))) and record.pause:
+    if (record := state.gpu.jobs.get(name := job_subject_of_entity(state, entity))) and record.pause:
         state.gpu.jobs[name] = replace(record, pause=setbacks.preemptions[entity.name])
 
 
-def count_victim(state: State, evicted: ev.PodEvicted) -> None:
+def record_victim(state: State, evicted: ev.PodEvicted) -> None:
     preemptions = state.gpu.setbacks.preemptions
     entity = state.queue.entities.get(evicted.preemptor)
-    record = None if entity is None else state.gpu.jobs.get(job_of_entity(state, entity))
+    record = None if entity is None else state.gpu.jobs.get(job_subject_of_entity(state, entity))
     before = preemptions.get(evicted.preemptor) or replace((record and record.pause) or Pause(), victims=())
     preemptions[evicted.preemptor] = replace(before, victims=(*before.victims, evicted.pod))
 
 
-def victim_spared(state: State, key: str) -> None:
-    """An eviction that was called off has cost nothing, so no pause follows it."""
+def on_victim_spared(state: State, key: str) -> None:
+    """Forget the victim `key`: an eviction that was called off has cost nothing, so no pause follows."""
     preemptions = state.gpu.setbacks.preemptions
     for name, pause in list(preemptions.items()):
         if key in pause.victims:
             preemptions[name] = replace(pause, victims=tuple(each for each in pause.victims if each != key))
 
 
-def pod_came(state: State, pod: Pod, node: str) -> None:
-    """If another scheduler has put `pod` on a nominated `node`, the preemptor tries that node last."""
+def on_pod_placed(state: State, pod: Pod, node: str) -> None:
+    """Make a preemptor try its nominated `node` last, if another scheduler has put `pod` there."""
     preemptions = state.gpu.setbacks.preemptions
     if not preemptions or not state.schedules or pod.spec.scheduler in state.schedules:
         return
@@ -81,8 +90,8 @@ def pod_came(state: State, pod: Pod, node: str) -> None:
         preemptions[name] = replace(preemptions[name], refilled=(*others, node))
 
 
-def pod_bound(state: State, pod: Pod) -> None:
-    """The evictions for a gang have paid once it has its minimum, also if further members still wait."""
+def on_pod_bound(state: State, pod: Pod) -> None:
+    """Drop the preemption record of a gang once it has its minimum, even if further members wait."""
     if has_started(state, name := state.entity_name(pod)):
         state.gpu.setbacks.preemptions.pop(name, None)
 

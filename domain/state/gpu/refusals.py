@@ -1,4 +1,4 @@
-"""Which nodes have refused which jobs. A refusal counts against the node only for the job that it refused."""
+"""The record of nodes that have refused a job. A refusal counts against a node only for that job."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -9,66 +9,68 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.messages import binding_was_refused
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.conditions import was_refused, write_failed_binding
-from ganger.domain.state.gpu import closures
-from ganger.domain.state.gpu.jobs import job_of, job_of_entity, kept_wait
-from ganger.domain.state.gpu.part import LONGEST_BACKOFF_US, Refusal, namespace_of
+from ganger.domain.state.conditions import set_failed_binding_condition, was_binding_refused
+from ganger.domain.state.gpu import node_closures
+from ganger.domain.state.gpu.job_records import carried_over_wait, job_subject_of, job_subject_of_entity
+from ganger.domain.state.gpu.part import LONGEST_BACKOFF_US, NodeRefusal, namespace_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind, Entity, LastOutcome
 from ganger.domain.state.state import State
 
-_NODES_AT_FAULT: Final = 3
+_MAX_REFUSALS_BLAMED_ON_NODES: Final = 3
 _FIRST_SKIP_OF_BINDING_US: Final = 2 * SECOND
 _FIRST_SKIP_OF_KUBELET_US: Final = 60 * SECOND
 """A rejection by the kubelet costs more than a refused binding: it fails the Pod."""
-_REMEMBERED_US: Final = 3600 * SECOND
+_RETENTION_US: Final = 3600 * SECOND
 """For a job without Pods. Its controller waits up to 10 minutes before it replaces them."""
 
 
-def denied_nodes(refusals: Iterable[Refusal]) -> set[str]:
+def nodes_with_refused_binding(refusals: Iterable[NodeRefusal]) -> set[str]:
     return {each.node for each in refusals if each.reason == ev.BINDING_REFUSED}
 
 
-def may_be_denied_anywhere(refusals: Iterable[Refusal]) -> bool:
+def may_refuse_any_binding(refusals: Iterable[NodeRefusal]) -> bool:
     """Whether the API server has refused bindings to several nodes. Then it may refuse any node."""
-    return len(denied_nodes(refusals)) > 1
+    return len(nodes_with_refused_binding(refusals)) > 1
 
 
-def node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) -> None:
+def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at: int) -> None:
     pod = state.pods.get(refused.pod)
     if pod is None or pod.uid != refused.uid:
         raise CorruptLog(f"there is no Pod {refused.pod} with uid {refused.uid}")
     if state.policy is None:
         return
-    setbacks, job = state.gpu.setbacks, job_of(state, pod)
+    setbacks, job = state.gpu.setbacks, job_subject_of(state, pod)
     _drop_ended_jobs(state, at)
     before = setbacks.refusals.get(job, ())
     # 1. The job remembers the node. The Pods of one attempt count as one refusal.
     last = next((each for each in before if each.node == refused.node), None)
     if last is None or _was_placed_after(pod, last, at):
         others = [each for each in before if each is not last]
-        setbacks.refusals[job] = (*others, _after_refusal(state, job, last, refused, at))
+        setbacks.refusals[job] = (*others, _build_refusal(state, job, last, refused, at))
     # 2. If the Pod is pending again, its next attempt follows.
     if (entity := state.entity_of(pod)) is not None:
         pause = setbacks.preemptions.get(entity.name)
         if pause and not pause.times and not before:  # if its first nodes refuse it, it chooses other victims
             del setbacks.preemptions[entity.name]
-        if not was_refused(pod):  # the dry run of a preemptor counts as a failed binding
+        if not was_binding_refused(pod):  # the dry run of a preemptor counts as a failed binding
             message = binding_was_refused(pod.key, refused.node, refused.message)
-            write_failed_binding(state, pod, message, position, at)
-        _requeue(state, entity, setbacks.refusals[job], position, at)
+            set_failed_binding_condition(state, pod, message, position, at)
+        _requeue_with_backoff(state, entity, setbacks.refusals[job], position, at)
     # 3. Device errors count against the node itself.
-    if refused.reason == closures.DEVICE_ERROR and pod.spec.extended and refused.node in state.nodes:
-        closures.count_error(state, refused.node, job, at)
+    if refused.reason == node_closures.DEVICE_ERROR and pod.spec.extended and refused.node in state.nodes:
+        node_closures.record_device_error(state, refused.node, job, at)
     state.queue.note(ChangeKind.FREED, position)  # capacity that was kept on that node moves
 
 
-def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position: int, at: int) -> None:
-    """The job waits a second longer after each refusal on that node; on any node, if it is at fault."""
-    is_at_fault = len(refusals) > _NODES_AT_FAULT
+def _requeue_with_backoff(
+    state: State, entity: Entity, refusals: Sequence[NodeRefusal], position: int, at: int
+) -> None:
+    """Requeue with a second more backoff for each refusal on that node; on any, if the job is at fault."""
+    is_at_fault = len(refusals) > _MAX_REFUSALS_BLAMED_ON_NODES
     if entity.verdict is LastOutcome.ERROR and not is_at_fault:  # the failed binding has reset its wait
         newest = max(state.pending_of(entity), key=lambda pod: pod.created_us)
-        entity.timestamp = min(entity.timestamp, newest.created_us - kept_wait(state, entity, newest))
+        entity.timestamp = min(entity.timestamp, newest.created_us - carried_over_wait(state, entity, newest))
     times = sum(each.times for each in refusals) if is_at_fault else refusals[-1].times
     entity.verdict, entity.changed = LastOutcome.ERROR, position
     backoff = min(max(times - 1, 0 if entity.is_short else 1) * SECOND, LONGEST_BACKOFF_US)
@@ -76,11 +78,13 @@ def _requeue(state: State, entity: Entity, refusals: Sequence[Refusal], position
     state.queue.put(entity)
 
 
-def _after_refusal(state: State, job: str, last: Refusal | None, refused: ev.NodeRefused, at: int) -> Refusal:
-    """The job skips the node for as long as the node has refused it. So that time doubles.
+def _build_refusal(
+    state: State, job: str, last: NodeRefusal | None, refused: ev.NodeRefused, at: int
+) -> NodeRefusal:
+    """Build the record by which the job skips the node for as long as the node has refused it so far.
 
     If other jobs of its namespace skip the node for the same reason, their time counts. Else each job of a
-    long line would find out for itself.
+    long queue would find out for itself.
     """
     namespace, root = namespace_of(job), state.group_of(job)
     of_jobs = (some for name, some in state.gpu.setbacks.refusals.items() if namespace_of(name) == namespace)
@@ -88,7 +92,7 @@ def _after_refusal(state: State, job: str, last: Refusal | None, refused: ev.Nod
     earlier = [each.since_us for each in (last, *skips) if each is not None and each.node == refused.node]
     since = min(earlier, default=at)
     first = _FIRST_SKIP_OF_BINDING_US if refused.reason == ev.BINDING_REFUSED else _FIRST_SKIP_OF_KUBELET_US
-    return Refusal(
+    return NodeRefusal(
         refused.node,
         refused.pod,
         refused.reason,
@@ -96,37 +100,37 @@ def _after_refusal(state: State, job: str, last: Refusal | None, refused: ev.Nod
         at_us=at,
         until_us=at + (max(first, at - since) if earlier else 0),
         since_us=since,
-        was_late=root is not None and root.min_count > 1 and state.has_bound(root),
+        was_late=root is not None and root.min_count > 1 and state.has_bound_pods(root),
         message=refused.message,
     )
 
 
-def _was_placed_after(pod: Pod, refusal: Refusal, at: int) -> bool:
+def _was_placed_after(pod: Pod, refusal: NodeRefusal, at: int) -> bool:
     placed = at if pod.node is None or pod.condition is None else pod.condition.since
     return placed > refusal.at_us
 
 
 def _drop_ended_jobs(state: State, at: int) -> None:
     refusals = state.gpu.setbacks.refusals
-    if old := {job for job, found in refusals.items() if found[-1].at_us + _REMEMBERED_US < at}:
-        for job in old - {job_of(state, pod) for pod in state.pods.values() if not pod.terminal}:
+    if old := {job for job, found in refusals.items() if found[-1].at_us + _RETENTION_US < at}:
+        for job in old - {job_subject_of(state, pod) for pod in state.pods.values() if not pod.terminal}:
             del refusals[job]
 
 
-def pod_changed(state: State, pod: Pod, *, is_admitted: bool) -> None:
+def on_pod_changed(state: State, pod: Pod, *, is_admitted: bool) -> None:
     """Forget the refusal of a node that has admitted `pod`, and the refused bindings of a deleted `pod`."""
-    if found := state.gpu.setbacks.refusals.get(job := job_of(state, pod)):
+    if found := state.gpu.setbacks.refusals.get(job := job_subject_of(state, pod)):
         left = (
             each
             for each in found
             if not (is_admitted and each.node == pod.node and _was_placed_after(pod, each, 0))
             and (pod.key in state.pods or (each.pod, each.reason) != (pod.key, ev.BINDING_REFUSED))
         )
-        _store(state, job, tuple(left))
+        _store_refusals(state, job, tuple(left))
 
 
-def node_changed(state: State, node: str, position: int, at: int, *, forgets: bool) -> None:
-    """`node` may have been repaired, so no job skips it. With `forgets`, no job tries it last either."""
+def on_node_changed(state: State, node: str, position: int, at: int, *, forgets: bool) -> None:
+    """Stop skipping `node`, which may have been repaired. With `forgets`, stop trying it last too."""
     refusals = state.gpu.setbacks.refusals
     jobs = dict.fromkeys(job for job, found in refusals.items() if any(each.node == node for each in found))
     for job in jobs:
@@ -135,14 +139,14 @@ def node_changed(state: State, node: str, position: int, at: int, *, forgets: bo
             for each in refusals[job]
             if not (forgets and each.node == node)
         )
-        _store(state, job, tuple(left))
+        _store_refusals(state, job, tuple(left))
     for entity in list(state.queue.entities.values()) if jobs and forgets else ():
-        if job_of_entity(state, entity) in jobs:
+        if job_subject_of_entity(state, entity) in jobs:
             entity.due_us, entity.changed = min(entity.due_us, at), position
             state.queue.put(entity)
 
 
-def _store(state: State, job: str, refusals: tuple[Refusal, ...]) -> None:
+def _store_refusals(state: State, job: str, refusals: tuple[NodeRefusal, ...]) -> None:
     if refusals:
         state.gpu.setbacks.refusals[job] = refusals
     else:

@@ -1,6 +1,6 @@
 """The Pods that a service (Deployment, StatefulSet or ReplicaSet) has lost, under the policy `gpu`.
 
-A service has no gang, so its vacancies are kept apart, in `lost_replicas`. A vacancy is recorded when a
+A service has no gang, so its vacancies are stored apart, in `lost_replicas`. A vacancy is recorded when a
 Pod leaves its node. It is dropped once the service has all the Pods that it wants, whether a Pod or the
 service has changed. So the order of the watches does not matter, and a service never has more vacancies than
 `replicas`.
@@ -11,7 +11,7 @@ from typing import Final
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import still_wanted
+from ganger.domain.state.wanted_pods import still_wanted_vacancies
 
 _KINDS: Final = frozenset({"Deployment.apps", "ReplicaSet.apps", "StatefulSet.apps"})
 
@@ -40,30 +40,30 @@ def index_replica(state: State, key: str, former_service: str | None) -> None:
         (pending if pod.node is None else bound).add(key)
 
 
-def replica_lost(state: State, service: str, vacancy: Vacancy, at: int) -> None:
-    _store(state, service, [*state.gpu.lost_replicas.get(service, ()), vacancy], at)
+def on_replica_lost(state: State, service: str, vacancy: Vacancy, at: int) -> None:
+    _store_lost_replicas(state, service, [*state.gpu.lost_replicas.get(service, ()), vacancy], at)
 
 
-def replica_bound(state: State, service: str, pod: Pod, at: int) -> None:
-    """`pod` fills a vacancy on its own node, if there is one."""
+def on_replica_bound(state: State, service: str, pod: Pod, at: int) -> None:
+    """Let `pod` fill a vacancy on its own node, if there is one."""
     lost = list(state.gpu.lost_replicas.get(service, ()))
     if filled := next((each for each in lost if each.node == pod.node), None):
         lost.remove(filled)
-    _store(state, service, lost, at)
+    _store_lost_replicas(state, service, lost, at)
 
 
-def object_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at: int) -> None:
+def on_service_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone, at: int) -> None:
     if changed.kind in _KINDS:
         service = f"{changed.kind.partition('.')[0]}/{changed.key}"
-        _store(state, service, list(state.gpu.lost_replicas.get(service, ())), at)
+        _store_lost_replicas(state, service, list(state.gpu.lost_replicas.get(service, ())), at)
 
 
-def _store(state: State, service: str, lost: list[Vacancy], at: int) -> None:
-    """Keep the vacancies in `lost` that are recent and still wanted."""
+def _store_lost_replicas(state: State, service: str, lost: list[Vacancy], at: int) -> None:
+    """Store the vacancies in `lost` that are recent and still wanted."""
     state.gpu.lost_replicas.pop(service, None)
     keep_us = state.policy and state.policy.hold_for_lost_member_us
     recent = [each for each in lost if keep_us and at < (each.since_us or 0) + keep_us]
     if recent:
         bound: dict[str | None, int] = {service: len(replicas_of(state, service)[0])}
-        if wanted := still_wanted(state.read_objects, recent, bound, if_unknown=False):
+        if wanted := still_wanted_vacancies(state.read_objects, recent, bound, if_unknown=False):
             state.gpu.lost_replicas[service] = tuple(wanted)

@@ -1,11 +1,11 @@
-"""What gangs lack under the policy `gpu`: the members that they expect, and since when.
+"""The vacancies of gangs under the policy `gpu`: the members that they expect, and since when.
 
 A vacancy is a member that a gang expects: the successor of a lost Pod, or a follower of a bound leader.
 
 A Pod that is gone leaves no trace in a State. But two rules need to know of it: one keeps capacity for its
 successor, and the other releases a gang that stays below its minimum. So the reducer compares each member
 before and after an event, and records the difference here. A gang that lacks nothing has no entry. A gang
-that has lost all its members keeps its entry while it returns (`jobs`), even without its group.
+that has lost all its members keeps its entry while it returns (`job_records`), even without its group.
 """
 
 from collections import Counter
@@ -17,10 +17,10 @@ from msgspec.structs import replace
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu import services
-from ganger.domain.state.gpu.jobs import backoff_of, end_of_return, is_being_bound, is_victim
+from ganger.domain.state.gpu.job_records import backoff_of, is_being_bound, is_victim, return_window_end
 from ganger.domain.state.objects import Pod, Vacancies, Vacancy
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of, owner_of, will_replace
+from ganger.domain.state.wanted_pods import controller_of, operator_job_of, will_replace
 
 
 class _BoundMember(NamedTuple):
@@ -32,37 +32,41 @@ class _BoundMember(NamedTuple):
     shape: PodShape
 
 
-def reduce_noting_vacancies(
+def reduce_with_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
     """Call `reduce` for `payload`, and update the vacancies of the gang or the service that it is about."""
-    key = getattr(payload, KEY_OF_POD[type(payload)]) if type(payload) in KEY_OF_POD else ""
+    key = getattr(payload, POD_KEY_FIELDS[type(payload)]) if type(payload) in POD_KEY_FIELDS else ""
     before = state.pods.get(key)
-    service, was = (before.service, _on_node(state, before)) if before and before.service else (None, None)
-    _reduce_for_gangs(reduce, state, payload, position, at)
+    service, was = (
+        (before.service, _as_bound_member(state, before)) if before and before.service else (None, None)
+    )
+    _reduce_with_gang_vacancies(reduce, state, payload, position, at)
     pod = state.pods.get(key)
     if service is not None or (pod is not None and pod.service is not None):
         services.index_replica(state, key, service)
-        now = _on_node(state, pod)
+        now = _as_bound_member(state, pod)
         # A replica has left its node. That makes a vacancy, unless another scheduler places the replica,
         # it was preempted, or its binding has failed.
         if service and was and not now:
             is_ours = was.pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
             if is_ours and not is_victim(pod or was.pod) and not isinstance(payload, ev.BindingFailed):
-                services.replica_lost(state, service, vacancy_of(state, was.pod, was.shape, was.node, at), at)
+                services.on_replica_lost(
+                    state, service, vacancy_of(state, was.pod, was.shape, was.node, at), at
+                )
         elif now and not was:
-            services.replica_bound(state, str(now.pod.service), now.pod, at)
+            services.on_replica_bound(state, str(now.pod.service), now.pod, at)
     elif isinstance(payload, ev.ObjectObserved | ev.ObjectGone):
-        services.object_changed(state, payload, at)
+        services.on_service_changed(state, payload, at)
         if isinstance(payload, ev.ObjectGone):  # a later job of the same name has lost nothing
-            _drop_expired(state, at)
+            _drop_expired_vacancies(state, at)
 
 
-def _reduce_for_gangs(
+def _reduce_with_gang_vacancies(
     reduce: Callable[[State, Any, int, int], None], state: State, payload: ev.Payload, position: int, at: int
 ) -> None:
     # 1. Find the member that the event is about, and its group. An event about a group can change a minimum.
-    group, key = _member_in(state, payload)
+    group, key = _group_and_pod_keys(state, payload)
     if not group:
         reduce(state, payload, position, at)
         if isinstance(payload, _GROUP_EVENTS):
@@ -70,42 +74,42 @@ def _reduce_for_gangs(
                 _store_vacancies(state, name, at)
         return
     # 2. Apply the event, and look at the member before and after it.
-    was = _on_node(state, state.pods.get(key))
+    was = _as_bound_member(state, state.pods.get(key))
     reduce(state, payload, position, at)
     pod = state.pods.get(key)
-    now = _on_node(state, pod)
+    now = _as_bound_member(state, pod)
     if was is None and now is None:
         return
     # 3. The member has left its node, has got a node, or is being deleted. Or its binding is confirmed.
     name = state.forest.entity_name(group)
-    found = state.gpu.vacancies.get(name, _NO_VACANCIES)
+    vacancies = state.gpu.vacancies.get(name, _NO_VACANCIES)
     if isinstance(payload, ev.BindingFailed):
         assert was is not None
-        found = _after_failed_binding(state, name, found, was, at)
+        vacancies = _vacancies_after_failed_binding(state, name, vacancies, was, at)
     elif now is None or isinstance(payload, ev.PodStuck):
         assert was is not None
-        found = _after_leaving(state, found, group, pod or was.pod, was, at)
+        vacancies = _vacancies_after_leaving(state, vacancies, group, pod or was.pod, was, at)
     elif was is None:
         if isinstance(payload, ev.PodAssumed):
-            found = replace(found, before_binding=found.before_binding or found.expected)
-        found = _after_joining(state, found, group, now, at)
+            vacancies = replace(vacancies, before_binding=vacancies.before_binding or vacancies.expected)
+        vacancies = _vacancies_after_joining(state, vacancies, group, now, at)
     elif now.is_leaving and not was.is_leaving:  # its successor can be bound before it has ended
         vacancy = vacancy_of(state, now.pod, now.shape, now.node, None)
         if vacancy.is_preempted and not will_replace(state.read_objects, vacancy):
             return
-        found = replace(found, expected=(*found.expected, vacancy))
+        vacancies = replace(vacancies, expected=(*vacancies.expected, vacancy))
     elif was.is_leaving and not now.is_leaving:  # its eviction was called off
-        found = replace(found, expected=tuple(each for each in found.expected if each.pod != key))
+        vacancies = replace(vacancies, expected=tuple(each for each in vacancies.expected if each.pod != key))
     elif isinstance(payload, ev.BindingCompleted | ev.PodPlaced):
-        found = replace(found, before_binding=())
+        vacancies = replace(vacancies, before_binding=())
     else:
         return
     if now is None and not state.members_of(group).bound:
-        _drop_expired(state, at)
-    _store_vacancies(state, name, at, found, is_certain=not isinstance(payload, ev.PodAssumed))
+        _drop_expired_vacancies(state, at)
+    _store_vacancies(state, name, at, vacancies, is_certain=not isinstance(payload, ev.PodAssumed))
 
 
-def _member_in(state: State, payload: ev.Payload) -> tuple[str | None, str]:
+def _group_and_pod_keys(state: State, payload: ev.Payload) -> tuple[str | None, str]:
     """The keys of the group and of the Pod that `payload` is about. Other events have no group."""
     match payload:
         case ev.PodAdded():
@@ -122,14 +126,14 @@ def _member_in(state: State, payload: ev.Payload) -> tuple[str | None, str]:
             return None, ""
 
 
-def _drop_expired(state: State, at: int) -> None:
+def _drop_expired_vacancies(state: State, at: int) -> None:
     """Forget the gangs without Pods on nodes whose vacancies are over, or whose jobs have ended."""
     for name in [name for name, found in state.gpu.vacancies.items() if found.expected]:
-        if (root := state.group_of(name)) is None or not state.has_bound(root):
+        if (root := state.group_of(name)) is None or not state.has_bound_pods(root):
             _store_vacancies(state, name, at)
 
 
-def note_all_vacancies(state: State, at: int) -> None:
+def refresh_all_vacancies(state: State, at: int) -> None:
     """Bring the vacancies of all gangs up to date, after the policy or the scheduler names have changed."""
     state.gpu.replicas = None
     if state.policy is None:
@@ -142,12 +146,15 @@ def note_all_vacancies(state: State, at: int) -> None:
     ):
         leaves = state.leaves_of(*name.split("/", 1))
         _store_vacancies(
-            state, name, at, Vacancies(succeeded=_sorted(Counter({leaf: succeeded[leaf] for leaf in leaves})))
+            state,
+            name,
+            at,
+            Vacancies(succeeded=_sorted_positive_counts(Counter({leaf: succeeded[leaf] for leaf in leaves}))),
         )
 
 
 _NO_VACANCIES = Vacancies()
-KEY_OF_POD: dict[type, str] = {
+POD_KEY_FIELDS: dict[type, str] = {
     **dict.fromkeys((ev.PodAdded, ev.PodUpdated, ev.PodDeleted), "key"),
     **dict.fromkeys((ev.PodBound, ev.PodAssumed, ev.PodPlaced, ev.PodEvicted, ev.BindingFailed), "pod"),
 }
@@ -173,15 +180,15 @@ def _group_awaiting_end_of(state: State, key: str) -> str:
     return next((each.group for each in expected if each.pod == key and each.since_us is None), "")
 
 
-def _on_node(state: State, pod: Pod | None) -> _BoundMember | None:
+def _as_bound_member(state: State, pod: Pod | None) -> _BoundMember | None:
     if pod is None or pod.node is None or pod.terminal:
         return None
     return _BoundMember(pod, pod.node, pod.deletion is not None, state.shape_of(pod))
 
 
 def vacancy_of(state: State, member: Pod, shape: PodShape, node: str, since: int | None) -> Vacancy:
-    """The Job of an operator's job is no controller here, since the operator makes a deleted Job again."""
-    shape, owner = _without_pod_rules(shape), owner_of(state.read_objects, member)
+    """Build the vacancy for `member`. An operator's Job is no controller: the operator recreates it."""
+    shape, owner = _without_pod_rules(shape), operator_job_of(state.read_objects, member)
     controller = member.service if owner else controller_of(member)
     group, priority = member.group or "", member.spec.priority
     return Vacancy(group, member.key, node, shape, since, controller, priority, is_victim(member), owner)
@@ -191,10 +198,12 @@ def _without_pod_rules(shape: PodShape) -> PodShape:
     return replace(shape, peer=None, spread=())
 
 
-def _after_failed_binding(state: State, name: str, found: Vacancies, was: _BoundMember, at: int) -> Vacancies:
-    """`found` after a member is pending again. If no member has been bound, the gang has lost no more."""
+def _vacancies_after_failed_binding(
+    state: State, name: str, found: Vacancies, was: _BoundMember, at: int
+) -> Vacancies:
+    """Update `found` for a member that is pending again. If none was bound, nothing more is lost."""
     root = state.group_of(name)
-    if root is None or not state.has_bound(root):
+    if root is None or not state.has_bound_pods(root):
         return Vacancies(found.before_binding)
     if state.has_minimum(root) and not is_being_bound(state, name):  # it was a spare member
         return replace(found, expected=found.before_binding or found.expected, before_binding=())
@@ -203,10 +212,10 @@ def _after_failed_binding(state: State, name: str, found: Vacancies, was: _Bound
     return replace(found, expected=(*found.expected, vacancy_of(state, was.pod, was.shape, was.node, since)))
 
 
-def _after_leaving(
+def _vacancies_after_leaving(
     state: State, found: Vacancies, group: str, pod: Pod, was: _BoundMember, at: int
 ) -> Vacancies:
-    """`found` after `pod` has ended, is gone or is stuck."""
+    """Return `found`, updated for a `pod` that has ended, is gone or is stuck."""
     if was.is_leaving:  # any vacancy for it was recorded when its deletion began, and gets its time now
         own = [each for each in found.expected if each.pod == pod.key and each.since_us is None]
         if own and own[0].is_preempted and _has_running_member(state, group):  # the gang goes on without it
@@ -217,7 +226,9 @@ def _after_leaving(
         )
         return replace(found, expected=tuple(expected))
     if pod.phase == "Succeeded":
-        return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) + Counter([group])))
+        return replace(
+            found, succeeded=_sorted_positive_counts(Counter(dict(found.succeeded)) + Counter([group]))
+        )
     return replace(found, expected=(*found.expected, vacancy_of(state, pod, was.shape, was.node, at)))
 
 
@@ -226,11 +237,13 @@ def _has_running_member(state: State, group: str) -> bool:
     return root is not None and not all(pod.deletion for pod in state.bound_below(root.kind, root.key))
 
 
-def _after_joining(state: State, found: Vacancies, group: str, member: _BoundMember, at: int) -> Vacancies:
-    """`found` after `member` has got its node."""
+def _vacancies_after_joining(
+    state: State, found: Vacancies, group: str, member: _BoundMember, at: int
+) -> Vacancies:
+    """Return `found`, updated for a `member` that has got its node."""
     pod, expected = member.pod, list(found.expected)
     # 1. A leader and its followers replace lost members, first those in the leader's topology domain.
-    if followers := followers_beside(state, pod, member.node, at):
+    if followers := follower_vacancies(state, pod, member.node, at):
         lost = [each for each in expected if each.group == group and each.node is not None]
         lost.sort(key=lambda each: not _is_in_domain_of(state, followers[0], each.node))
         for each in lost[: 1 + len(followers)]:  # the leader's Job or group begins anew
@@ -247,7 +260,9 @@ def _after_joining(state: State, found: Vacancies, group: str, member: _BoundMem
         return replace(found, expected=tuple(expected))
     # 3. Without a vacancy, it takes the place of a member that has succeeded.
     if found.succeeded:
-        return replace(found, succeeded=_sorted(Counter(dict(found.succeeded)) - Counter([group])))
+        return replace(
+            found, succeeded=_sorted_positive_counts(Counter(dict(found.succeeded)) - Counter([group]))
+        )
     return found
 
 
@@ -257,7 +272,7 @@ def _is_in_domain_of(state: State, follower: Vacancy, node: str | None) -> bool:
     return all(labels.get(key) == value for key, value in follower.shape.node_selector)
 
 
-def followers_beside(state: State, pod: Pod, node: str, at: int) -> list[Vacancy]:
+def follower_vacancies(state: State, pod: Pod, node: str, at: int) -> list[Vacancy]:
     """The followers that an operator creates once `pod` has `node`, for the topology domain of that node."""
     own = state.groups.get(group := pod.group or "")
     found = None if own is None else own.followers_of(pod)
@@ -270,7 +285,7 @@ def followers_beside(state: State, pod: Pod, node: str, at: int) -> list[Vacancy
     return [Vacancy(group, pod.key, None, shape, at)] * found.count
 
 
-def _sorted(counts: Counter[str]) -> tuple[tuple[str, int], ...]:
+def _sorted_positive_counts(counts: Counter[str]) -> tuple[tuple[str, int], ...]:
     return tuple(sorted((+counts).items()))
 
 
@@ -285,12 +300,14 @@ def _store_vacancies(
     if root is not None and (root.parent is not None or root.policy != "gang"):
         return
     found = before if found is None else found
-    if root is None or not state.has_bound(root):
-        found = Vacancies(tuple(each for each in found.expected if _is_awaited(state, name, each, at)))
+    if root is None or not state.has_bound_pods(root):
+        found = Vacancies(
+            tuple(each for each in found.expected if _is_replacement_expected(state, name, each, at))
+        )
     elif is_certain:
         more = dict(found.succeeded)
         if state.gpu.setbacks.stuck:
-            more |= {group: more.get(group, 0) - count for group, count in stuck_members(state).items()}
+            more |= {group: more.get(group, 0) - count for group, count in count_stuck_members(state).items()}
         is_short = not state.has_minimum(root, more)
         since = at if found.short_us is None else found.short_us
         found = replace(found, short_us=since if is_short else None)
@@ -298,19 +315,19 @@ def _store_vacancies(
         state.gpu.vacancies[name] = found
 
 
-def _is_awaited(state: State, name: str, lost: Vacancy, at: int) -> bool:
-    """Whether the gang `name`, which has no Pods on nodes, remembers `lost`."""
+def _is_replacement_expected(state: State, name: str, lost: Vacancy, at: int) -> bool:
+    """Whether the gang `name`, which has no Pods on nodes, still expects a replacement for `lost`."""
     keep_us, record = state.policy and state.policy.hold_for_lost_member_us, state.gpu.jobs.get(name)
     if not keep_us or lost.node is None or not will_replace(state.read_objects, lost):
         return False
     if lost.since_us is None:
         return lost.pod in state.gpu.terminating
-    if record is not None and (end := end_of_return(record)) is not None and lost.since_us < end:
+    if record is not None and (end := return_window_end(record)) is not None and lost.since_us < end:
         return at < end + backoff_of(record) + keep_us
     return not lost.is_preempted and at < lost.since_us + keep_us
 
 
-def stuck_members(state: State) -> Counter[str]:
-    """How many Pods of each PodGroup are stuck. They are on nodes, but count as lost."""
+def count_stuck_members(state: State) -> Counter[str]:
+    """Count the stuck Pods of each PodGroup. They are on nodes, but count as lost."""
     pods = (state.pods.get(key) for key in state.gpu.setbacks.stuck)
     return Counter(pod.group for pod in pods if pod and pod.group and not pod.terminal)

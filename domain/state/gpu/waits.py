@@ -1,16 +1,17 @@
-"""Since when an entity waits under the policy `gpu`, by the times of a real cluster.
+"""The start of an entity's wait under the policy `gpu`, by the times of a real cluster.
 
 The queue begins a wait when the log first shows that an entity can be tried. The cluster may know an earlier
 beginning: the log may be new, or Kueue may have evicted the job and made its Pods again. So each pending Pod
 has a `Wait` from the observer, which can move the beginning back, never forward. Pods without a `Wait`, as
-in simulated clusters and older logs, move nothing. The Pods of a returning job also keep its wait (`jobs`).
+in simulated clusters and older logs, move nothing. The Pods of a returning job also keep its wait
+(`job_records`).
 
 The rules of the policy read the results alone: `Entity.timestamp` and `Entity.admitted_us`.
 """
 
 from ganger.domain.kube.policy import OLDEST
 from ganger.domain.kube.times import EARLIEST, LATEST
-from ganger.domain.state.gpu.jobs import goes_first_in_namespace, kept_wait
+from ganger.domain.state.gpu.job_records import carried_over_wait, goes_first_in_namespace
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity, QueueGate
@@ -27,30 +28,37 @@ def set_gate_and_order(state: State, entity: Entity, gate: QueueGate | None, gpu
     entity.is_first_in_namespace = goes_first_in_namespace(state, entity)
 
 
-def date_back(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:
+def backdate_wait_start(state: State, entity: Entity, root: Group | None, newest: Pod) -> None:
     """Set the times of `entity`. Of its pending Pods, `newest` came into the log last."""
     wait = newest.wait
     entity.admitted_us = None
     if state.policy is None or entity.gate is not None:
         return
-    if state.gpu.jobs and not (wait and wait.admitted) and (waited := kept_wait(state, entity, newest)):
-        entity.timestamp = min(entity.timestamp, _since(newest) - waited)
+    if (
+        state.gpu.jobs
+        and not (wait and wait.admitted)
+        and (waited := carried_over_wait(state, entity, newest))
+    ):
+        entity.timestamp = min(entity.timestamp, _pod_wait_start(newest) - waited)
     if wait is None:
         return
     entity.admitted_us = wait.admitted
     # Only a Pod that is older than the wait can move it. So a gang is not searched for each of its Pods.
     if wait.since < entity.timestamp:
         # All Pods that Kueue has admitted have the time of their Workload.
-        since = wait.since if root is None or wait.admitted else _ready_since(state, entity, root)
+        since = wait.since if root is None or wait.admitted else _gang_ready_time(state, entity, root)
         entity.timestamp = min(entity.timestamp, since)
 
 
-def _ready_since(state: State, entity: Entity, root: Group) -> int:
-    """Since when the gang could be tried: it had its object, its minimum, a pending Pod, and no gates."""
+def _gang_ready_time(state: State, entity: Entity, root: Group) -> int:
+    """Return when the gang first had its object, its minimum, a pending Pod, and no gates."""
     pods = list(state.pending_of(entity))
-    times = [min(map(_since, pods)), *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated)]
+    times = [
+        min(map(_pod_wait_start, pods)),
+        *(pod.wait.since for pod in pods if pod.wait and pod.wait.ungated),
+    ]
     if (
-        complete := _complete_since(state, state.tree_of(entity))
+        complete := _minimum_reached_time(state, state.tree_of(entity))
     ) != LATEST:  # else only its leaders are there
         times.append(complete)
     if all(pod.kept_uid != root.kept_uid for pod in pods):  # a gang without an object is named for a Pod
@@ -58,16 +66,18 @@ def _ready_since(state: State, entity: Entity, root: Group) -> int:
     return max(times)
 
 
-def _complete_since(state: State, tree: Tree) -> int:
-    """Since when `tree` has had enough members for its minimum; LATEST if it still lacks members."""
+def _minimum_reached_time(state: State, tree: Tree) -> int:
+    """Return when `tree` first had enough members for its minimum; LATEST if it still lacks some."""
     if tree.group.kind == POD_GROUP:
         members = state.members_of(tree.group.key)
-        times = [EARLIEST] * len(members.bound) + [_since(state.pods[key]) for key in members.pending]
+        times = [EARLIEST] * len(members.bound) + [
+            _pod_wait_start(state.pods[key]) for key in members.pending
+        ]
     else:
-        times = [_complete_since(state, child) for child in tree.children]
+        times = [_minimum_reached_time(state, child) for child in tree.children]
     needed = tree.group.min_count
     return LATEST if len(times) < needed else max(sorted(times)[:needed], default=EARLIEST)
 
 
-def _since(pod: Pod) -> int:
+def _pod_wait_start(pod: Pod) -> int:
     return pod.queued_us if pod.wait is None else pod.wait.since

@@ -1,1 +1,1 @@
-"""A State as bytes, and back. Start with `codec.py`."""
+"""The encoding of a State as bytes, and its decoding. Start with `codec.py`."""

@@ -1,4 +1,4 @@
-"""How a State is encoded: what a snapshot holds, and how a copy is made."""
+"""The encoding of a State: the contents of a snapshot, and how a copy is made."""
 
 import msgspec
 
@@ -22,7 +22,7 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.snapshots.columns import GroupColumns, PodColumns, SpecColumns
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import Specs
+from ganger.domain.state.stored_manifests import SpecCache
 
 FORMAT = 18
 """The version of the encoded form. Snapshots with another version are not used."""
@@ -30,7 +30,7 @@ FORMAT = 18
 LAYOUT_DIGEST = "fad6e7b34b301f3e"
 """A digest of the fields and types of all structs in this FORMAT. A test fails if one of them changes."""
 
-READABLE = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
+READABLE_FORMATS = (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, FORMAT)
 """The versions in which a window of a log may begin. Version 17 has no records of jobs, and names the
 owner of a vacancy without its kind. Version 16 also has no setbacks and no turns.
 Version 15 also knows no services of Pods.
@@ -83,8 +83,8 @@ _decode = msgspec.msgpack.Decoder(_EncodedState).decode
 
 
 def encode_state(state: State) -> bytes:
-    """`state` in bytes. Equal States give equal bytes, whatever events led to them."""
-    image = _image_of(state)
+    """Encode `state` as bytes. Equal States give equal bytes, whatever events led to them."""
+    image = _to_encoded_state(state)
     image.specs, image.pods.specs.values = SpecColumns.of(image.pods.specs.values), []
     image.read_objects = {
         kind: [objects[key] for key in sorted(objects)]
@@ -94,8 +94,8 @@ def encode_state(state: State) -> bytes:
 
 
 def encoded_parts(state: State) -> dict[str, object]:
-    """What `encode_state` encodes, by name. The records are not in columns, but under their keys."""
-    image = _image_of(state)
+    """Return the parts that `encode_state` encodes, by name, with records by key and not in columns."""
+    image = _to_encoded_state(state)
     return msgspec.structs.asdict(image) | {
         "pods": state.pods,
         "groups": state.groups,
@@ -113,14 +113,14 @@ def copy_state(state: State) -> State:
 
     It shares the specs of Pods, which never change and can be most of a State.
     """
-    image = _image_of(state)
+    image = _to_encoded_state(state)
     specs, image.pods.specs.values = image.pods.specs.values, []
-    copy = _decoded(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
+    copy = _decode_and_rebuild(_encode(image), specs, ClaimIndex(state.volumes.copy(), state.devices.copy()))
     copy.read_objects = {kind: objects.copy() for kind, objects in state.read_objects.items()}
     return copy
 
 
-def _image_of(state: State) -> _EncodedState:
+def _to_encoded_state(state: State) -> _EncodedState:
     return _EncodedState(
         format=FORMAT,
         position=state.position,
@@ -134,7 +134,7 @@ def _image_of(state: State) -> _EncodedState:
         kept={
             kind: list(objects.values())
             for kind, objects in sorted(state.other_objects.items())
-            if objects or state.claim_objects(kind) is not None  # see `unread_claims.never_read`
+            if objects or state.claim_objects(kind) is not None  # see `unread_claims.never_read_kinds`
         },
         budgets=[state.budgets[key] for key in sorted(state.budgets)],
         namespaces=dict(sorted(state.nodes.pods_on_nodes.namespaces.items())),
@@ -146,7 +146,7 @@ def _image_of(state: State) -> _EncodedState:
         vacancies=dict(sorted(state.gpu.vacancies.items())),
         holds=dict(sorted(state.gpu.holds.items())),
         turns=dict(sorted(state.gpu.turns.items())),
-        setbacks=state.gpu.setbacks.sorted(),
+        setbacks=state.gpu.setbacks.sorted_copy(),
         jobs=dict(sorted(state.gpu.jobs.items())),
         ahead=dict(sorted(state.gpu.ahead.items())),
         failures=dict(sorted(state.gpu.failures.items())),
@@ -156,29 +156,31 @@ def _image_of(state: State) -> _EncodedState:
 
 def decode_state(body: bytes) -> State:
     """The State that `body` encodes. Raises CorruptLog if `body` is damaged or has another format."""
-    return _decoded(body, None, None)
+    return _decode_and_rebuild(body, None, None)
 
 
-def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimIndex | None) -> State:
+def _decode_and_rebuild(
+    body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimIndex | None
+) -> State:
     try:
         image = _decode(body)
         composites, groups = image.composites.read(), image.groups.read()
         names = (*image.groups.keys, *(record.key for record, _ in image.nodes))
-        specs = Specs()
+        specs = SpecCache()
         if image.specs is not None:
-            pod_specs = image.specs.read(specs.shared)
-        image.pods.specs.values = pod_specs or list(map(specs.shared, image.pods.specs.values))
+            pod_specs = image.specs.read(specs.intern_spec)
+        image.pods.specs.values = pod_specs or list(map(specs.intern_spec, image.pods.specs.values))
         pods = image.pods.read({name: name for name in names})
     except (msgspec.DecodeError, ValueError) as error:
         raise CorruptLog(f"not a state: {error}") from error
-    if image.format not in READABLE:
+    if image.format not in READABLE_FORMATS:
         raise CorruptLog(f"a state of format {image.format}, not {FORMAT}")
     state = State()
     state.position, state.at = image.position, image.at
     state.configure(image.config)
     state.listed = set(image.listed)
     if image.observed is not None:
-        state.follow(image.observed)
+        state.set_observed_cluster(image.observed)
     state.specs = specs
     state.nodes.pods_on_nodes.namespaces.update(image.namespaces)
     state.load_groups((*composites, *groups))
@@ -195,7 +197,7 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     }
     state.other_objects = {kind: {kept.key: kept for kept in objects} for kind, objects in image.kept.items()}
     if claims is None:
-        _read_claim_objects(state)
+        _load_claim_objects(state)
     else:
         state.claims = claims
     state.load_pods(pods, image.pods)
@@ -207,11 +209,11 @@ def _decoded(body: bytes, pod_specs: list[SchedulingSpec] | None, claims: ClaimI
     return state
 
 
-def _read_claim_objects(state: State) -> None:
+def _load_claim_objects(state: State) -> None:
     for kind, objects in state.other_objects.items():
         if (facts := state.claim_objects(kind)) is not None:
             for kept in objects.values():
                 try:
-                    facts.put(kind, kept.key, kept.current())
+                    facts.put(kind, kept.key, kept.current_manifest())
                 except msgspec.DecodeError as error:
                     raise CorruptLog(f"not a state: {kind} {kept.key}: {error}") from error

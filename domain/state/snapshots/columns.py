@@ -1,4 +1,4 @@
-"""How a snapshot holds Pods and groups: one column for each field, not one record for each object.
+"""The Pods and groups of a snapshot: one column for each field, not one record for each object.
 
 Every start of a program reads a snapshot, which may have hundreds of thousands of Pods. Encoded one by one,
 each field of each Pod would have to be parsed and allocated. But most fields have few different values:
@@ -13,8 +13,8 @@ column, by what a field is like:
 Row `i` of every column belongs to record `i`. Equal lists of records give equal bytes, since a `Distinct`
 numbers its values in the order in which they first appear.
 
-The indexes also say which Pods are alike. `grouped_by` and `combinations` use them to count Pods by group and
-by node without a look at any Pod (`State.load_pods`).
+The indexes also say which Pods are alike. `group_rows_by` and `count_combinations` use them to count Pods by
+group and by node without a look at any Pod (`State.load_pods`).
 """
 
 from collections import defaultdict
@@ -32,7 +32,6 @@ from ganger.domain.log.events import Deletion
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.state.objects import (
     AlphaOrigin,
-    Condition,
     Followers,
     Group,
     GroupClaims,
@@ -40,6 +39,7 @@ from ganger.domain.state.objects import (
     Rack,
     RarePodFields,
     SchedulingSpec,
+    StatusCondition,
 )
 
 T = TypeVar("T")
@@ -63,13 +63,13 @@ class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
         return cls(list(numbers), which.tobytes())
 
     @property
-    def which(self) -> NDArray[np.int32]:
+    def value_indexes(self) -> NDArray[np.int32]:
         """The index in `values` of each record's value."""
         return np.frombuffer(self.packed, dtype=_INDEX)
 
-    def those(self, predicate: Callable[[T], bool]) -> NDArray[np.bool_]:
-        """For each record, whether `predicate` holds for its value; called once for each of `values`."""
-        return np.fromiter(map(predicate, self.values), dtype=np.bool_)[self.which]
+    def mask_where(self, predicate: Callable[[T], bool]) -> NDArray[np.bool_]:
+        """Return for each record whether its value satisfies `predicate`, which runs once per value."""
+        return np.fromiter(map(predicate, self.values), dtype=np.bool_)[self.value_indexes]
 
     def read(self, shared: Mapping[T, Any] | None = None) -> list[T]:
         """The value of each record. Equal ones are one object, which `shared` can give.
@@ -77,7 +77,7 @@ class Distinct(msgspec.Struct, Generic[T], array_like=True, gc=False):
         Raises ValueError if an index is out of range.
         """
         known = self.values if shared is None else [shared.get(value, value) for value in self.values]
-        which = self.which
+        which = self.value_indexes
         if len(known) <= 1 and not self.packed.strip(b"\0"):  # one value, or no record at all
             return known * len(which)
         if not 0 <= which.min() <= which.max() < len(known):
@@ -100,7 +100,7 @@ class Numbers(msgspec.Struct, array_like=True, gc=False):
         numbers: list[int] = np.frombuffer(self.packed, dtype=_NUMBER).tolist()
         return numbers
 
-    def read_beside(self, other: "Numbers", read: list[int]) -> list[int]:
+    def read_sharing_with(self, other: "Numbers", read: list[int]) -> list[int]:
         """As `read`, but a number that is equal to that of `other` is the same object as in its list `read`.
 
         Most Pods have not changed since they were created, so that three of their positions are one number.
@@ -146,7 +146,7 @@ class SpecColumns(msgspec.Struct, array_like=True, gc=False):
     def of(cls, specs: Sequence[SchedulingSpec]) -> "SpecColumns":
         labels = [spec.peer.labels for spec in specs]
         return cls(
-            Distinct.of(_labeled(spec, ()) for spec in specs),
+            Distinct.of(_spec_with_labels(spec, ()) for spec in specs),
             Distinct.of(chain.from_iterable(labels)),
             Distinct.of(map(len, labels)),
         )
@@ -158,10 +158,10 @@ class SpecColumns(msgspec.Struct, array_like=True, gc=False):
             raise ValueError("the specs have more or fewer labels than their column")
         unlabeled = self.unlabeled.read({spec: shared(spec) for spec in self.unlabeled.values})
         rest = iter(labels)
-        return _records(_labeled, unlabeled, [tuple(islice(rest, each)) for each in counts])
+        return _build_records(_spec_with_labels, unlabeled, [tuple(islice(rest, each)) for each in counts])
 
 
-def _labeled(spec: SchedulingSpec, labels: tuple[tuple[str, str], ...]) -> SchedulingSpec:
+def _spec_with_labels(spec: SchedulingSpec, labels: tuple[tuple[str, str], ...]) -> SchedulingSpec:
     return spec if spec.peer.labels == labels else replace(spec, peer=replace(spec.peer, labels=labels))
 
 
@@ -182,7 +182,7 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     started: Distinct[int | None]
     attempts: Distinct[int]
     generations: Distinct[int]
-    conditions: Distinct[Condition | None]
+    conditions: Distinct[StatusCondition | None]
     exceptions: Distinct[RarePodFields]
 
     @classmethod
@@ -209,7 +209,7 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     def read(self, keys: Mapping[str | None, str]) -> list[Pod]:
         """The Pods. Names of groups and nodes are the objects in `keys`, where they are there."""
         arrivals = self.arrivals.read()
-        return _records(
+        return _build_records(
             Pod,
             self.keys,
             self.uids.read(),
@@ -218,8 +218,8 @@ class PodColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             self.nodes.read(keys),
             self.phases.read(),
             arrivals,
-            self.manifests.read_beside(self.arrivals, arrivals),
-            self.revisions.read_beside(self.arrivals, arrivals),
+            self.manifests.read_sharing_with(self.arrivals, arrivals),
+            self.revisions.read_sharing_with(self.arrivals, arrivals),
             self.created.read(),
             self.queued.read(),
             self.started.read(),
@@ -246,9 +246,9 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     revisions: Numbers
     created: Distinct[int]
     deletions: Distinct[Deletion | None]
-    conditions: Distinct[Condition | None]
+    conditions: Distinct[StatusCondition | None]
     disrupted_whole: Distinct[bool]
-    disruptions: Distinct[Condition | None]
+    disruptions: Distinct[StatusCondition | None]
     kinds: Distinct[str]
     origins: Distinct[bool | AlphaOrigin] | None = None
     """`alpha` where a group has that, else `foreign`. None in snapshots that know neither."""
@@ -289,7 +289,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
     def read(self) -> list[Group]:
         arrivals = self.arrivals.read()
         origins = [False] * len(arrivals) if self.origins is None else self.origins.read()
-        return _records(
+        return _build_records(
             Group,
             self.keys,
             self.uids.read(),
@@ -300,8 +300,8 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
             self.parents.read(),
             self.topology_keys.read(),
             arrivals,
-            self.manifests.read_beside(self.arrivals, arrivals),
-            self.revisions.read_beside(self.arrivals, arrivals),
+            self.manifests.read_sharing_with(self.arrivals, arrivals),
+            self.revisions.read_sharing_with(self.arrivals, arrivals),
             self.created.read(),
             self.deletions.read(),
             self.conditions.read(),
@@ -318,7 +318,7 @@ class GroupColumns(msgspec.Struct, kw_only=True, array_like=True, gc=False):
         )
 
 
-def grouped_by(rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator[tuple[int, list[T]]]:
+def group_rows_by(rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator[tuple[int, list[T]]]:
     """Group `rows` by their value in `column`: for each value its first row, and the elements of `of` at all
     of its rows, in order."""
     by_value = rows[np.argsort(column[rows], kind="stable")]
@@ -329,7 +329,7 @@ def grouped_by(rows: Rows, column: NDArray[Any], of: Sequence[T]) -> Iterator[tu
         yield row, in_order[begin:end]
 
 
-def combinations(rows: Rows, *columns: NDArray[Any]) -> Iterator[tuple[int, int]]:
+def count_combinations(rows: Rows, *columns: NDArray[Any]) -> Iterator[tuple[int, int]]:
     """For each combination of values in `columns` that `rows` have: its first row, and the number of rows."""
     combined = np.zeros(len(rows), dtype=np.int64)
     for column in columns:  # digits of one number: each column has as many values as its largest index says
@@ -338,7 +338,7 @@ def combinations(rows: Rows, *columns: NDArray[Any]) -> Iterator[tuple[int, int]
     return zip(rows[firsts].tolist(), counts.tolist(), strict=True)
 
 
-def _records(record: Callable[..., T], *columns: list[Any]) -> list[T]:
+def _build_records(record: Callable[..., T], *columns: list[Any]) -> list[T]:
     """One record for each row of `columns`. Raises ValueError if these differ in length."""
     if len(set(map(len, columns))) > 1:
         raise ValueError("columns of one table differ in length")

@@ -16,7 +16,7 @@ from ganger.domain.kube.taints import Taint, Toleration, tolerated, toleration_o
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
-from ganger.domain.state.totals import is_extended
+from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobReader
@@ -53,14 +53,14 @@ def _assumed(state: State, spec: Mapping[str, Any]) -> list[str]:
         own = _tolerations_in(spec)
         is_needed = any(not tolerated(taint, own) for taint in _taints(state).get(resource, ()))
         shown = partial(_is_shown, state, resource)
-        if is_needed and state.remembered((__name__, resource), state.position, shown):
+        if is_needed and state.cached((__name__, resource), state.position, shown):
             found.append(resource)
     return found
 
 
 def _requested(spec: Mapping[str, Any]) -> set[str]:
     names = (name for each in containers_of(spec) for side in SIDES for name in stated(each, side))
-    return {name for name in names if "/" in name and is_extended(name)}
+    return {name for name in names if "/" in name and is_extended_resource(name)}
 
 
 def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:

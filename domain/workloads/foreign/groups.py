@@ -6,7 +6,13 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind
-from ganger.domain.state.stored_manifests import NEEDS_NO_POD, PREFERS, SYSTEM, TASK_MINIMUMS, preference_term
+from ganger.domain.state.stored_manifests import (
+    NEEDS_NO_POD,
+    PREFERRED_TOPOLOGY_FIELD,
+    SYSTEM_ANNOTATION,
+    TASK_MINIMUMS,
+    encode_preferred_topology,
+)
 from ganger.domain.workloads.foreign.adapter import ForeignGang, SubGroup
 from ganger.domain.workloads.kept.kept_objects import KeptMetadata
 
@@ -60,7 +66,7 @@ def groups_of(
         own = msgspec.to_builtins(metadata)
         own.pop("finalizers", None)
         own["name"] = key.rpartition("/")[2]
-        own["annotations"] = {**(metadata.annotations or {}), SYSTEM: system}
+        own["annotations"] = {**(metadata.annotations or {}), SYSTEM_ANNOTATION: system}
         if own["name"] != part.name:
             own["annotations"][OBJECT_NAME] = part.name
         if original is not None and part is root:
@@ -79,5 +85,5 @@ def _spec(part: SubGroup, below: int) -> dict[str, Any]:
     if part.topology_key is not None:
         spec["schedulingConstraints"] = {"topology": [{"key": part.topology_key}]}
     if part.preference is not None:
-        spec[PREFERS] = preference_term(part.preference)
+        spec[PREFERRED_TOPOLOGY_FIELD] = encode_preferred_topology(part.preference)
     return spec

@@ -1,6 +1,6 @@
 """Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
 
-from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, minimum_in
+from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, parse_gang_minimum
 from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
 from ganger.domain.workloads.kept.kept_objects import KeptPod
 
@@ -17,5 +17,5 @@ class Labelled(Adapter):
 
     def implied_by(self, pod: KeptPod) -> ForeignGang | None:
         """The gang with the minimum in the other label; None if that is no number."""
-        minimum = minimum_in((pod.metadata.labels or {}).get(GANG_MINIMUM, ""))
+        minimum = parse_gang_minimum((pod.metadata.labels or {}).get(GANG_MINIMUM, ""))
         return None if minimum is None else ForeignGang(minimum)

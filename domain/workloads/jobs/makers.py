@@ -71,7 +71,7 @@ def _known_in(state: State) -> _Known:
 
     Beyond that, only those of present objects stay. Other threads may change `state` meanwhile.
     """
-    known: _Known = state.remembered(Makers, None, dict)
+    known: _Known = state.cached(Makers, None, dict)
     kinds: tuple[Mapping[str, Pod | Group], ...] = state.pods, state.groups, state.composites
     if len(known) > 2 * sum(map(len, kinds)):
         present = {record.manifest for records in kinds for record in list(records.values())}

@@ -228,7 +228,7 @@ def index_kept_across(state: State, makers: Makers, events: Iterable[Payload]) -
             known.records[record.namespace].append(record)
             if record.namespace in known.indexes:
                 known.indexes[record.namespace].add(makers.each([record]))
-        state.remembered(_Namespaces, state.position, lambda: known)
+        state.cached(_Namespaces, state.position, lambda: known)
 
 
 def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:

@@ -15,6 +15,6 @@ def once_per_state(compute: Callable[Concatenate[State, _P], _T]) -> Callable[Co
 
     @wraps(compute)
     def kept(state: State, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
-        return state.remembered(compute, state.position, lambda: compute(state, *args, **kwargs))
+        return state.cached(compute, state.position, lambda: compute(state, *args, **kwargs))
 
     return kept

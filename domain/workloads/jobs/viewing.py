@@ -76,7 +76,7 @@ def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: Makers | 
 def root_of(state: State, record: Pod | Group) -> Group | None:
     """The highest group that `record` is in, or is. None for a Pod whose group does not exist."""
     group = record if isinstance(record, Group) else state.groups.get(record.group or "")
-    return None if group is None else state.forest.chain(group.kind, group.key).root or group
+    return None if group is None else state.forest.ancestor_chain(group.kind, group.key).root or group
 
 
 def _view_of_job(state: State, node: JobNode) -> JobView:

@@ -19,10 +19,10 @@ from ganger.domain.kube.kinds import (
 )
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import (
-    SYSTEM,
+    SYSTEM_ANNOTATION,
     read_budget,
     read_group,
-    read_namespace,
+    read_namespace_labels,
     read_node,
     read_priority_class,
 )
@@ -58,7 +58,7 @@ _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
     "Workload": _no_check,
     "PriorityClass": lambda _, body: read_priority_class(body),
     "PodDisruptionBudget": read_budget,
-    "Namespace": lambda _, body: read_namespace(body),
+    "Namespace": lambda _, body: read_namespace_labels(body),
 }
 """How the fold reads an object of each other kind than CLAIM_KINDS."""
 
@@ -118,7 +118,7 @@ def as_written(source: Source) -> dict[str, Any]:
         manifest.pop(field, None)
     for field in ("managedFields", "resourceVersion"):
         metadata.pop(field, None)
-    for annotation in (NOT_UNDERSTOOD, SYSTEM, WRITTEN_IN):  # only ganger writes these
+    for annotation in (NOT_UNDERSTOOD, SYSTEM_ANNOTATION, WRITTEN_IN):  # only ganger writes these
         metadata.get("annotations", {}).pop(annotation, None)
     return manifest
 

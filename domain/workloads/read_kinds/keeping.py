@@ -15,7 +15,7 @@ import msgspec
 
 from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.state.read_objects import MOST_BYTES
+from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
 from ganger.domain.workloads.kept.declaration import ADMISSION_GATES, Fields, ReadKind, Value
 from ganger.domain.workloads.kept.kept_objects import Kept, KeptOwner, Source, plain
@@ -99,8 +99,10 @@ def as_json(source: Source) -> bytes | msgspec.Raw:
 def bounded(manifest: object) -> bytes:
     """`manifest` as the log has it. Raises ValueError if it is too large."""
     body = canonical_json(manifest)
-    if len(body) > MOST_BYTES:
-        raise ValueError(f"Too long: the fields that ganger reads must have at most {MOST_BYTES >> 10} KiB")
+    if len(body) > MAX_OBJECT_BYTES:
+        raise ValueError(
+            f"Too long: the fields that ganger reads must have at most {MAX_OBJECT_BYTES >> 10} KiB"
+        )
     return body
 
 

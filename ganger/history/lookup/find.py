@@ -80,7 +80,7 @@ def groups_above(state: State, found: FoundObject) -> set[str]:
     key = state.pods[found.key].group if found.kind is POD else found.key
     if key is None:
         return set()
-    chain = state.forest.chain(POD_GROUP.name if found.kind is POD else found.kind.name, key)
+    chain = state.forest.ancestor_chain(POD_GROUP.name if found.kind is POD else found.kind.name, key)
     return {group.subject for group in chain.groups[found.kind is not POD :]}
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import asdict, replace
 from ganger.domain.kube.taints import number_in
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
-from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.queues.kueue.workloads import pod_set_of
 from ganger.plan.load import Job, Load, Pods
@@ -26,7 +26,9 @@ def without_loose_gangs(load: Load) -> Load:
     """`load` as kube-scheduler sees it, for which a Workload of Kueue is no gang."""
 
     def loose(job: Job) -> Job:
-        systems = {dict(load.templates[each.template].annotations).get(SYSTEM) for each in job.groups}
+        systems = {
+            dict(load.templates[each.template].annotations).get(SYSTEM_ANNOTATION) for each in job.groups
+        }
         if job.workload is None or not job.workload.is_loose or systems != {"Kueue"}:
             return job
         pods, later = (tuple(replace(x, group=None) for x in some) for some in (job.pods, job.later))

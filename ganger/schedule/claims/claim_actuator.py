@@ -20,7 +20,7 @@ from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM,
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Pod, PodStage, StoredObject
-from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, not_ready
+from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, binding_blocker
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
 from ganger.schedule.actuator import TurnContext
@@ -90,11 +90,15 @@ class ClaimActuator:
     def prepare(self, turn_context: TurnContext, pod: Pod) -> Readiness:
         """Whether the assumed `pod` can be bound now. It never waits."""
         state = turn_context.cluster.state
-        if pod.spec.volumes is None and not pod.spec.entries and not state.served_by_devices(pod.spec):
+        if (
+            pod.spec.volumes is None
+            and not pod.spec.entries
+            and not state.requests_served_by_devices(pod.spec)
+        ):
             return ClaimsReady()
         if (reason := self._refusal(state, pod)) is not None:
             return ClaimsRefused(reason)
-        found = not_ready(state, pod)
+        found = binding_blocker(state, pod)
         awaited = None if found is None else found.waits_for
         for kind, key in targets_of(state, pod):
             if not self._is_written(state, (kind, key), pod):
@@ -156,7 +160,7 @@ class ClaimActuator:
         for target in targets_of(state, pod):
             if (sequence := self._ended_for(target, pod)) and sequence.failure and not sequence.is_to_repeat:
                 return str(sequence.failure)
-        found = not_ready(state, pod)
+        found = binding_blocker(state, pod)
         return found.error if found is not None and found.waits_for is None else None
 
     def _ended_for(self, target: Target, pod: Pod) -> _WriteSequence | None:

@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM,
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
 from ganger.domain.nodes.plugins.claims.dynamic_resources import UsedClaim, used_claims
 from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_manifest, made_claims
-from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim
+from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim_message
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -73,7 +73,7 @@ def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | 
     claimant = state.claimant(pod)
     if claimant.extended and any(each.reserved_for for each in made_claims(claimant, state.devices.claims)):
         return NO_EXTENDED_RESOURCES
-    if reason := unsupported_claim(state, pod):
+    if reason := unsupported_claim_message(state, pod):
         return reason
     return next(
         filter(None, (_flaw(each, contested) for each in used_claims(claimant, state.devices.claims))), None

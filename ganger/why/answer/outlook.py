@@ -111,9 +111,7 @@ def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> 
     if any(each.status is Effect.UNKNOWN or each.not_judged for each in placing):
         return True
     state = case.state
-    lacks_nodes = state.remembered(
-        unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state))
-    )
+    lacks_nodes = state.cached(unread_nodes, state.position, lambda: bool(unread_nodes(case.cluster, state)))
     return lacks_nodes or bool(scale_up_answers(case))
 
 

@@ -25,7 +25,7 @@ def shortfall_of(case: Case) -> Shortfall | None:
     state, job, group = case.state, case.job, case.record
     if not isinstance(group, Group) or (job.needed is not None and not job.missing):
         return None
-    if state.entity_with(group.kind, group.key) is not None:
+    if state.entity_of_group(group.kind, group.key) is not None:
         return None
     bound = state.bound_below(group.kind, group.key)
     if not bound or any(pod.assumed is not None for pod in bound):
@@ -38,6 +38,6 @@ def shortfall_of(case: Case) -> Shortfall | None:
     if (known := state.gpu.vacancies.get(state.forest.entity_name(group.key, group.kind))) is not None:
         for leaf, count in known.succeeded:  # the policy `gpu` also knows those that were deleted since
             succeeded[leaf] = max(succeeded[leaf], count)
-    counted = tree.toward_minimum(lambda leaf: working[leaf] + succeeded[leaf])
+    counted = tree.count_toward_minimum(lambda leaf: working[leaf] + succeeded[leaf])
     has_succeeded = any(succeeded[leaf.group.key] for leaf in tree.leaves())
     return Shortfall(group, counted, has_succeeded) if counted < group.min_count else None

@@ -13,7 +13,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.reducer import as_observed_only
+from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.missing_pods import events_of_job
 from ganger.domain.workloads.jobs.makers import Makers
@@ -70,7 +70,7 @@ class Case:
         state, job = self.state, self.job
         if self.ref.kind in SCHEDULED_KINDS:
             return state.pods[self.ref.key] if self.ref.kind == POD.name else state.group_of(self.ref.subject)
-        waiting = (group for group in job.groups if state.entity_with(group.kind, group.key) is not None)
+        waiting = (group for group in job.groups if state.entity_of_group(group.kind, group.key) is not None)
         refused_first = sorted(job.pending, key=lambda pod: (pod.deletion is not None, pod.condition is None))
         records: Iterator[Pod | Group] = chain(waiting, refused_first, job.groups, job.bound, job.pods)
         return next(records, None)
@@ -104,7 +104,11 @@ class Case:
 
     def for_its_scheduler(self) -> "Case":
         """The Case that can judge the job: the queue of `ganger schedule` lacks the Pods of others."""
-        return replace(self, state=as_observed_only(self.state)) if self.waits_for_other_schedulers else self
+        return (
+            replace(self, state=fork_as_observed_only(self.state))
+            if self.waits_for_other_schedulers
+            else self
+        )
 
     def about(self, ref: Ref) -> "Case":
         """Return the Case of another job at the same moment."""

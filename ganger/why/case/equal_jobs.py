@@ -16,9 +16,9 @@ from ganger.domain.log.events import GroupAttempted
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
 from ganger.domain.scheduling.gpu.reservations import for_others, reservations
 from ganger.domain.scheduling.group_to_try import members_of
-from ganger.domain.state.conditions import was_refused
-from ganger.domain.state.gpu.jobs import job_of_entity
-from ganger.domain.state.objects import Condition, Group, Pod
+from ganger.domain.state.conditions import was_binding_refused
+from ganger.domain.state.gpu.job_records import job_subject_of_entity
+from ganger.domain.state.objects import Group, Pod, StatusCondition
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
@@ -59,7 +59,9 @@ def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) ->
     job, state = case.job, case.state
     if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
         return False
-    if any(pod.nominated or pod.deletion or was_refused(pod) or case.said(pod.uid) for pod in job.pods):
+    if any(
+        pod.nominated or pod.deletion or was_binding_refused(pod) or case.said(pod.uid) for pod in job.pods
+    ):
         return False
     if state.has_claims(job.pods) or queued_workload(case) is not None:
         return False
@@ -95,8 +97,8 @@ def _earlier_equal(case: Case) -> Case | None:
 def _first_refused(case: Case, unit: SchedulingUnit) -> Case:
     state, entity = case.state, unit.entity
     assert entity is not None
-    pods = tuple(_of_pod(pod, has_terms=state.has_terms) for pod in case.once(pods_in_turn))
-    is_awake = not is_list(state) and state.queue.awake(entity)
+    pods = tuple(_of_pod(pod, has_terms=state.has_affinity_terms) for pod in case.once(pods_in_turn))
+    is_awake = not is_list(state) and state.queue.is_woken(entity)
     likeness = _of_job(case), pods, unit.group and _of_group(unit.group), is_awake
     if not unit.is_logged:
         first = _first_with(case, (likeness, _as_reported(case, unit)))
@@ -155,7 +157,7 @@ def _of_group(group: Group) -> Hashable:
     return astuple(replace(group, **identity, condition=None)), _of_condition(group.condition)
 
 
-def _of_condition(condition: Condition | None) -> Hashable:
+def _of_condition(condition: StatusCondition | None) -> Hashable:
     return condition and (condition.status, condition.reason)
 
 
@@ -174,7 +176,7 @@ def _as_queued(case: Case, entity: Entity) -> Hashable:
         return None
     if any(name in each for each in (state.gpu.setbacks.preemptions, state.gpu.holds, state.gpu.vacancies)):
         return None
-    if job_of_entity(state, entity) in state.gpu.jobs:
+    if job_subject_of_entity(state, entity) in state.gpu.jobs:
         return None
     if any(name in each.entities for each in reservations(state, case.now)):
         return None

@@ -8,7 +8,7 @@ from ganger.why.case.case import Case
 
 def object_behind(case: Case, group: Group) -> Ref | None:
     """The object of another system that `group` is, or is a subgroup of; None if there is no such object."""
-    root = case.state.forest.chain(group.kind, group.key).root or group
+    root = case.state.forest.ancestor_chain(group.kind, group.key).root or group
     system = system_of(case.trial(), root)
     if system is None or not system.kinds:
         return None
@@ -34,7 +34,7 @@ def titles_in_cluster(case: Case) -> dict[str, str]:
     """By subject: what to call the groups of the job, where that differs from their kind and name."""
     titles = {}
     for group in case.job.groups:
-        root = case.state.forest.chain(group.kind, group.key).root if group.foreign else None
+        root = case.state.forest.ancestor_chain(group.kind, group.key).root if group.foreign else None
         if root is None or group.subject in titles or (whole := object_behind(case, root)) is None:
             continue
         for each in case.state.forest.tree(root).groups():

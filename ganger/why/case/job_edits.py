@@ -13,7 +13,7 @@ from ganger.domain.findings.commands import kubectl_delete, kubectl_replace, kub
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.state.gating import GANG_MINIMUM, minimum_in
+from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
@@ -166,7 +166,7 @@ def _lower_label(case: Case, found: Remedy) -> Remedy | None:
     if group is None or top is None or top.facts is None or not (label := _label_for(case, group, top)):
         return None
     total, size = sum(each.number for each in top.facts.roles), int(found.after or 0)
-    is_shared = case.state.members_of(group.key).created > total
+    is_shared = case.state.members_of(group.key).created_count > total
     if size < label == total and not is_shared and (smaller := fewer_pods(case, by=total - size)) is not None:
         return replace(smaller, edits=(*found.edits, *smaller.edits))
     others = " and the other jobs of its gang" if is_shared else ""
@@ -184,7 +184,7 @@ def _label_for(case: Case, group: Group, top: JobPart) -> int:
 def _labelled_minimum(role: PodRole) -> int:
     """The minimum in the labels of the template of `role`; 0 if they have none."""
     labels = ((role.template or {}).get("metadata") or {}).get("labels") or {}
-    return minimum_in(str(labels.get(GANG_MINIMUM))) or 0
+    return parse_gang_minimum(str(labels.get(GANG_MINIMUM))) or 0
 
 
 def _has_open_labels(top: JobPart) -> bool:

@@ -187,7 +187,7 @@ class PastCluster:
 
     def _last_of(self, group: Group) -> int | None:
         """The last attempt of a group without waiting members: the one that bound its newest Pod."""
-        if self.state.entity_with(group.kind, group.key) is not None:
+        if self.state.entity_of_group(group.kind, group.key) is not None:
             return None
         leaves = set(self.state.leaves_of(group.kind, group.key))
         placed = [pod for pod in self.state.pods.values() if pod.group in leaves and pod.node is not None]

@@ -17,11 +17,11 @@ from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Payload, PodAdded, PodDeleted, PodGroupAdded, PodGroupUpdated, PodUpdated
-from ganger.domain.state.gpu.minimum import leaders_are_enough
+from ganger.domain.state.gpu.minimum import followers_complete_minimum
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.own_gang import OwnGang, own_gang
@@ -145,7 +145,7 @@ class _Planner:
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
         if len(self._leaves) > 1 and any(is_labelled(self._trial, leaf) for leaf in self._leaves):
             # The labels go before the Workload that Kueue has for the same Pods, which leaves that one empty.
-            with_pods = [leaf for leaf in self._leaves if case.state.members_of(leaf.key).created]
+            with_pods = [leaf for leaf in self._leaves if case.state.members_of(leaf.key).created_count]
             self._leaves = with_pods or self._leaves
         self._roles: dict[str, PodRole] = {}
         self._left_out: dict[str, None] = {}
@@ -165,7 +165,11 @@ class _Planner:
         if trial.state.policy is None:
             trial.assume([replace(trial.state.config, gpu=GpuPolicy())])
         entity = trial.state.queue.entities.get(self._leaves[0].subject)
-        if entity is None or entity.gate is not None or not leaders_are_enough(trial.state, self._leaves[0]):
+        if (
+            entity is None
+            or entity.gate is not None
+            or not followers_complete_minimum(trial.state, self._leaves[0])
+        ):
             return None
         return PlannedJob(trial, entity, is_led=True)
 
@@ -318,7 +322,8 @@ class _Planner:
         manifest = {
             "apiVersion": POD_GROUP.api_version,
             "kind": POD_GROUP.name,
-            "metadata": {**metadata, "annotations": {SYSTEM: "ganger"}},  # so its Pods need not be alike
+            # So its Pods need not be alike.
+            "metadata": {**metadata, "annotations": {SYSTEM_ANNOTATION: "ganger"}},
             "spec": {
                 "schedulingPolicy": {"gang": {"minCount": self._needed(number)}},
                 "priority": priority,

@@ -21,7 +21,7 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.gating import BELOW_MINIMUM, BELOW_TASK_MINIMUM
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import unread_for_devices
+from ganger.domain.state.unread_claims import unread_device_kinds
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters.binder import is_refused_binding
@@ -202,7 +202,7 @@ class Reported:
             else ()
         ):
             gate = self.state.claims.gates.get(pod.key)
-            if gate is not None and not any(unread_for_devices(self.state, pod)):
+            if gate is not None and not any(unread_device_kinds(self.state, pod)):
                 return Gate(plugin=gate.plugin, text=gate.text)
         return None
 

@@ -11,7 +11,7 @@ from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.resources import PODS
-from ganger.domain.state.deadlines import soonest_first
+from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.domain.state.objects import Pod
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
@@ -64,7 +64,7 @@ class _Units:
         unit = None
         if running and not any(map(context.is_own, pods)) and (not self._only_ending or job.can_end()):
             priority = max(each.spec.priority for each in running)
-            end = soonest_first(context.state, pods) if self._only_ending else ()
+            end = deadline_sort_key(context.state, pods) if self._only_ending else ()
             unit = _Unit(job.subject, priority, pods, len(running), context.claims.held_by(running), end)
         self._of_pod |= dict.fromkeys(keys, unit)
 
@@ -179,7 +179,7 @@ def _against_rules(context: SearchContext, units: _Units) -> Iterator[_Unit]:
     counts_others = any(
         _repels(pod) or any(each.hard for each in pod.spec.shape.spread) for pod in context.waiting
     )
-    if not (ports or volumes or counts_others or context.state.has_terms):
+    if not (ports or volumes or counts_others or context.state.has_affinity_terms):
         return iter(())
     return units.wherever(
         lambda pod: (

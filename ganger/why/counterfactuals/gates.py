@@ -158,7 +158,9 @@ def _whose(pod: Manifest) -> str:
 def _lacking(context: SearchContext, group: Group) -> Iterator[Manifest]:
     state = context.state
     if group.kind == POD_GROUP:
-        yield from _members(context, group, group.name, group.min_count - state.members_of(group.key).created)
+        yield from _members(
+            context, group, group.name, group.min_count - state.members_of(group.key).created_count
+        )
         return
     children = state.forest.children(group.key)
     leaves = [child for child in children if child.kind == POD_GROUP]

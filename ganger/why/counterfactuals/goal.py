@@ -5,7 +5,7 @@ from typing import NamedTuple
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import unread_for_devices
+from ganger.domain.state.unread_claims import unread_device_kinds
 
 
 class Goal(NamedTuple):
@@ -64,6 +64,6 @@ def _are_devices_read(state: State, kind: str, key: str) -> bool:
     if kind == "Pod":
         pods = [state.pods[key]] if key in state.pods else []
     else:
-        entity = state.entity_with(kind, key)
+        entity = state.entity_of_group(kind, key)
         pods = [*state.bound_below(kind, key), *(() if entity is None else state.pending_of(entity))]
-    return not any(any(unread_for_devices(state, pod)) for pod in pods if pod.spec.entries)
+    return not any(any(unread_device_kinds(state, pod)) for pod in pods if pod.spec.entries)

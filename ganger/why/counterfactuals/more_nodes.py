@@ -19,7 +19,7 @@ from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
-from ganger.domain.state.asks import fewest_lacking
+from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
@@ -72,7 +72,7 @@ def _in_several_domains(context: SearchContext, models: Sequence[str]) -> Iterat
     if inner is None:
         return
     state, root = context.state, context.groups[0]
-    pods = fewest_lacking(state, state.forest.tree(inner))
+    pods = count_missing_pods(state, state.forest.tree(inner))
     shortfall = RoomShortfall(state, context.to_place, pods, inner.topology_key)
     by_outer_domain: dict[str | None, dict[str, list[str]]] = {}
     for model in sorted(models, key=shortfall.nodes_like):

@@ -66,7 +66,7 @@ def needs_only_resources(state: State, pod: Pod) -> bool:
     """Whether other Pods can keep `pod` off a node by their requests alone."""
     spec, terms = pod.spec, pod.spec.peer.terms
     has_rules = terms is not None and bool(terms.affinity or terms.anti_affinity)
-    has_devices = spec.entries or state.served_by_devices(spec)
+    has_devices = spec.entries or state.requests_served_by_devices(spec)
     return not (has_rules or has_devices or spec.shape.host_ports or any(c.hard for c in spec.shape.spread))
 
 

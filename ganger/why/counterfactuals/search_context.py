@@ -15,7 +15,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
 from ganger.domain.kube.wording import number_of, pods_named
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.state.asks import fewest_lacking
+from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -64,7 +64,9 @@ class SearchContext:
     def shortfall(self) -> RoomShortfall:
         root = self.groups[0] if self.groups else None
         needed = (
-            len(self.waiting) if root is None else fewest_lacking(self.state, self.state.forest.tree(root))
+            len(self.waiting)
+            if root is None
+            else count_missing_pods(self.state, self.state.forest.tree(root))
         )
         return RoomShortfall(self.state, self.to_place, needed, None if root is None else root.topology_key)
 

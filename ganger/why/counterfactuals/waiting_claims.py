@@ -15,7 +15,7 @@ from ganger.domain.nodes.plugins.claims.volume_binding import VolumeBinding
 from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant
+from ganger.domain.state.unread_claims import evaluable_claimant
 
 _MOST_DEMANDS = 8
 
@@ -27,7 +27,7 @@ class WaitingClaims:
 
     def __init__(self, state: State, pods: Sequence[Pod]) -> None:
         self._state = state
-        self._claimants = [judged_claimant(state, pod) for pod in pods]
+        self._claimants = [evaluable_claimant(state, pod) for pod in pods]
         self.any_devices = any(each.entries or each.extended for each in self._claimants)
         self.any_volumes = any(each.volumes for each in self._claimants)
 

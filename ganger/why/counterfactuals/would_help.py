@@ -117,7 +117,7 @@ def what_helps(
 def waiting_entity(state: State, kind: str, key: str) -> Entity | None:
     """The entry of the queue with which an object waits; None if it does not wait."""
     if kind != "Pod":
-        return state.entity_with(kind, key)
+        return state.entity_of_group(kind, key)
     pod: Pod | None = state.pods.get(key)
     return None if pod is None or pod.deletion is not None else state.entity_of(pod)
 

@@ -109,7 +109,7 @@ def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
     """The claims of the pending `pods`, the pools that may reach `nodes`, and the claims that use those."""
     objects = state.devices
     own = [f"{pod.namespace}/{name}" for pod in pods for _, name in _resource_claims(state, pod)]
-    if not own and not any(state.served_by_devices(pod.spec) for pod in pods):
+    if not own and not any(state.requests_served_by_devices(pod.spec) for pod in pods):
         return
     named = {None, *nodes}
     pools = {each.pool for each in objects.pools.slices.values() if each.node_names & named}
@@ -141,7 +141,7 @@ def _plain(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Mani
     """Those of the objects that exist, sorted and each once."""
     stored = state.other_objects.get(kind.name, {})
     for key in sorted(stored.keys() & keys):
-        manifest = stored[key].current()
+        manifest = stored[key].current_manifest()
         plain = {**manifest, **plain_object(manifest)}
         given = manifest["metadata"].get("annotations") or {}
         if annotations := {name: given[name] for name in _ANNOTATIONS if name in given}:

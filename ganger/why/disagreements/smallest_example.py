@@ -136,4 +136,4 @@ def _counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]
     usage = state.nodes.for_cycle(state.profile_for(waiting))
     shapes = {shape for _, shape in shaped(state, waiting)}
     rules = [counts for shape in shapes if (counts := topology_counts(usage, shape)) is not None]
-    return {pod.key for counts in rules for pod in bound if counts.is_affected_by(state.peer(pod))}
+    return {pod.key for counts in rules for pod in bound if counts.is_affected_by(state.peer_of(pod))}

@@ -35,7 +35,7 @@ def cause_of_hold(question: Question, group: Group) -> RootCause | None:
 
     If a parent does not exist, the path ends there. None for a group that is in no tree.
     """
-    chain = question.state.forest.chain(group.kind, group.key)
+    chain = question.state.forest.ancestor_chain(group.kind, group.key)
     root = chain.root
     if root is None:
         return _gap_above(chain)
@@ -70,20 +70,20 @@ def _lacking(state: State, tree: Tree) -> list[Group]:
     """The path from a group down to the first one with scheduling gates or, if there are none, without a
     quorum. Empty if nothing is missing."""
     if tree.group.kind == POD_GROUP:
-        lacks = bool(state.members_of(tree.group.key).gated) or not state.forest.ready(tree.group)
+        lacks = bool(state.members_of(tree.group.key).gated) or not state.forest.has_quorum(tree.group)
         return [tree.group] if lacks else []
     below = [way for child in tree.children if (way := _lacking(state, child))]
     gated = [way for way in below if way[-1].kind == POD_GROUP and state.members_of(way[-1].key).gated]
     if gated:
         return [tree.group, *gated[0]]
-    if state.forest.ready(tree.group):
+    if state.forest.has_quorum(tree.group):
         return []
     return [tree.group, *(below[0] if below else ())]
 
 
 def cause_of_refusal(state: State, found: FindingsByGroup, group: Group, now: int) -> RootCause | None:
     """Why the tree of `group`, or `group` alone, was refused; None if it was not."""
-    root = state.forest.chain(group.kind, group.key).root
+    root = state.forest.ancestor_chain(group.kind, group.key).root
     if root is None:
         return None
     last = found.groups.get(root.subject)
@@ -282,7 +282,7 @@ def cause_of_failed_filter(state: State, shape: ShapeFinding, now: int) -> RootC
     cause, pod = cause_of_misfit(state, shape, now), state.pods.get(shape.pods[0])
     if cause is None or pod is None or pod.group is None:
         return None
-    groups = state.forest.chain(POD_GROUP, pod.group).groups
+    groups = state.forest.ancestor_chain(POD_GROUP, pod.group).groups
     return replace(cause, path=tuple(each.subject for each in reversed(groups)))
 
 

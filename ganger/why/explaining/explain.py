@@ -30,7 +30,7 @@ def attempt_at(state: State, kind: str, key: str) -> int | None:
     A Pod that was created after the last attempt of its group was not part of it.
     """
     if kind != "Pod":
-        entity = state.entity_with(kind, key)
+        entity = state.entity_of_group(kind, key)
         return None if entity is None else entity.last_attempt or None
     pod = state.pods.get(key)
     entity = None if pod is None else state.entity_of(pod)
@@ -155,6 +155,6 @@ def _volume_claim_note(state: State, key: str) -> str:
     note = f"it {binding_of(state, state.volumes.claims[key])}"
     pods = {
         *state.claims.cluster.users.get(key, ()),
-        *state.claims.pending_for(f"PersistentVolumeClaim/{key}"),
+        *state.claims.pending_pods_of(f"PersistentVolumeClaim/{key}"),
     }
     return f"{note}; used by Pod {named(sorted(pods))}" if pods else note

@@ -35,7 +35,7 @@ def explain_group(question: Question, group: Group) -> Analysis:
     """The analysis of a PodGroup or a CompositePodGroup."""
     state = question.state
     bound = state.bound_below(group.kind, group.key)
-    entity = state.entity_with(group.kind, group.key)
+    entity = state.entity_of_group(group.kind, group.key)
     ended = ended_below(state) if entity is None else Counter[str | None]()
     analysis = Analysis(
         object=ref_of(group.kind, group.key, group.uid),

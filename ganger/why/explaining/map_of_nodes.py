@@ -50,8 +50,8 @@ class NeededPods(NamedTuple):
 def _needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
     """What needs room for the cause in `explanation` to go away. `waiting` are the Pods of its object."""
     pod = _deciding(state, explanation, waiting)
-    chain = () if pod.group is None else state.root_of(pod.group).groups
-    if chain and state.root_of(chain[0].key).root is None:
+    chain = () if pod.group is None else state.chain_to_root(pod.group).groups
+    if chain and state.chain_to_root(chain[0].key).root is None:
         chain = chain[:1]  # the groups above it are no tree, and may be a ring
     if not chain:
         return NeededPods(pod, [pod])
@@ -238,7 +238,7 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
 
 def _where_it_runs(state: State, explanation: Explained, own: Sequence[Pod], now: int) -> NodeMap:
     resource = _deciding_resource(own, ())
-    chain = () if own[0].group is None else state.root_of(own[0].group).groups
+    chain = () if own[0].group is None else state.chain_to_root(own[0].group).groups
     label = next((each.topology_key for each in chain if each.topology_key), None) or _usual_label(state)
     room = dict.fromkeys(state.nodes.names(), RoomOnNode(NodeFit.UNUSED))
     domains = _domains(state, label, _nodes(state, own, room, resource, now), dict.fromkeys(room, 0), 0)

@@ -162,8 +162,8 @@ def places_of(state: State, group: Group) -> dict[str | None, list[Pod]]:
 def _path(state: State, group: Group) -> tuple[str, ...]:
     """The subjects of the groups from the root down to `group`."""
     path = [group.subject]
-    while group.above is not None:
-        group = state.composites[group.above]
+    while group.parent_key is not None:
+        group = state.composites[group.parent_key]
         path.append(group.subject)
     return tuple(reversed(path))
 

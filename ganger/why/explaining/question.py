@@ -21,7 +21,7 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.state.pre_bind import not_ready, timeout_of
+from ganger.domain.state.pre_bind import bind_deadline_of, binding_blocker
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
@@ -88,7 +88,7 @@ def quorum_part(question: Question, group: Group) -> Quorum:
     """How many members `group` needs and has. The members of a composite are the groups directly below it."""
     state = question.state
     created, scheduled = _counts(state, group)
-    entity = state.entity_with(group.kind, group.key)
+    entity = state.entity_of_group(group.kind, group.key)
     lacking: tuple[str, ...] = ()
     placeable = None
     if entity is not None:
@@ -105,7 +105,7 @@ def quorum_part(question: Question, group: Group) -> Quorum:
         scheduled=scheduled,
         placeable=placeable,
         missing=lacking,
-        ready=UNSET if group.kind == POD_GROUP else state.forest.ready_below(group.key),
+        ready=UNSET if group.kind == POD_GROUP else state.forest.count_ready_children(group.key),
         assumed=_assumed(state, group) or UNSET,
     )
 
@@ -130,7 +130,7 @@ def _counts(state: State, group: Group) -> tuple[int, int]:
     """How many members of `group` exist, and how many of them are on nodes or have started."""
     if group.kind == POD_GROUP:
         members = state.members_of(group.key)
-        return members.created, len(members.bound)
+        return members.created_count, len(members.bound)
     children = state.forest.tree(group).children
     return len(children), sum(is_started(state, child) for child in children)
 
@@ -175,7 +175,7 @@ def in_queue(question: Question, analysis: Analysis, entity: Entity) -> Analysis
     return replace(
         analysis,
         entity=entity.name,
-        lane=state.queue.lane(entity, now).value,
+        lane=state.queue.lane_of(entity, now).value,
         attempts=entity.attempts,
         next_try=None if due is None else rfc3339_micro(due),
         woken_by=woken_by(state, entity),
@@ -237,9 +237,9 @@ def binding_note(state: State, pod: Pod) -> str:
     """What the assumed `pod` waits for, and how long. The text follows its name."""
     if pod.deletion is not None:
         return "will not be bound"
-    found = not_ready(state, pod)
+    found = binding_blocker(state, pod)
     if found is None:
         return "is ready to be bound"
     if found.waits_for is None:
         return f"cannot be bound: {found.error}"
-    return f"waits for {found.waits_for}; the binding times out at {rfc3339(timeout_of(pod))}"
+    return f"waits for {found.waits_for}; the binding times out at {rfc3339(bind_deadline_of(pod))}"

@@ -61,7 +61,7 @@ def domain_of(state: State, shape: ShapeFinding) -> str:
     if pod is None or pod.group is None or node not in state.node_records:
         return ""
     labels = state.nodes.facts(node).labels
-    groups = state.forest.chain(POD_GROUP, pod.group).groups
+    groups = state.forest.ancestor_chain(POD_GROUP, pod.group).groups
     key = next((group.topology_key for group in groups if group.topology_key is not None), None)
     return "" if key is None or key not in labels else f"{kind_of_domain(key)} {labels[key]}"
 

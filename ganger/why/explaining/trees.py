@@ -68,14 +68,14 @@ def _placements(found: FindingsByGroup, group: Group) -> tuple[Placement, ...]:
 
 def tree_part(question: Question, group: Group) -> TreeNode | None:
     """The whole tree of `group`; None if it has none, or one without a root."""
-    root = question.state.forest.chain(group.kind, group.key).root
+    root = question.state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or root.kind == POD_GROUP:
         return None
     found = found_in(question.state, question.attempt)
     if found is not None and root.subject not in found.groups:
         found = None
     tree = question.state.forest.tree(root)
-    idle = any(not question.state.members_of(leaf.group.key).created for leaf in tree.leaves())
+    idle = any(not question.state.members_of(leaf.group.key).created_count for leaf in tree.leaves())
     return _node(question, tree, found, ended_below(question.state) if idle else Counter())
 
 
@@ -85,7 +85,7 @@ def _node(
     group = tree.group
     children = tuple(_node(question, child, found, ended) for child in tree.children)
     quorum = quorum_part(question, group)
-    entity = question.state.entity_with(group.kind, group.key)
+    entity = question.state.entity_of_group(group.kind, group.key)
     verdict = group_verdict(question, group, entity, ended)
     own = None if found is None else found.groups.get(group.subject)
     tried = own if entity is not None and entity.gate is None else None

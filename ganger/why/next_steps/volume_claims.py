@@ -14,7 +14,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS, is_default_class
 from ganger.domain.kube.wording import named
-from ganger.domain.state.unread_claims import never_read
+from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes
 from ganger.why.case.case import Case
@@ -55,7 +55,7 @@ def _steps(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
 def _without_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
     classes = case.state.volumes.classes
     usable = sorted(name for name, each in classes.items() if each.provisions)
-    is_unread = case.state.observed is not None and bool(never_read(case.state, STORAGE_CLASS))
+    is_unread = case.state.observed is not None and bool(never_read_kinds(case.state, STORAGE_CLASS))
     if wanted := claim.request.storage_class:
         if is_unread:
             return  # the class may well exist

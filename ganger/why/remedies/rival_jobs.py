@@ -20,7 +20,7 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.wording import number_of
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.state.gpu.jobs import is_returning
+from ganger.domain.state.gpu.job_records import is_in_return_window
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
@@ -71,7 +71,7 @@ def against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     if taking := _takers_of_nodes(plan, rivalry, ahead_rivals):
         remedy = _with_nodes_for_line(case, plan, rivalry, remedy, ahead_rivals)
         return _contested(remedy, [each for each in taking if each in line.ahead], taking, "room")
-    goes_first = is_returning(case.state.gpu.jobs.get(plan.entity.name), case.now)
+    goes_first = is_in_return_window(case.state.gpu.jobs.get(plan.entity.name), case.now)
     if (
         not goes_first
         and len(rivals) > len(ahead_rivals)

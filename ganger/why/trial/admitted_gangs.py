@@ -116,7 +116,7 @@ def _planned_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[
 
 
 def _is_without_pods(state: State, group: Group) -> bool:
-    return group.kind == POD_GROUP and not state.members_of(group.key).created
+    return group.kind == POD_GROUP and not state.members_of(group.key).created_count
 
 
 def _faults(pods: Mapping[str, Any]) -> Iterator[str]:

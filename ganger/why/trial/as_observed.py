@@ -66,7 +66,7 @@ def _priorities(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload
             highest[each.group] = max(priority, highest.get(each.group, priority))
     for key, priority in highest.items():
         group = state.groups[key]
-        if group.foreign and group.priority != priority and not state.members_of(key).created:
+        if group.foreign and group.priority != priority and not state.members_of(key).created_count:
             manifest = trial.manifest_at(group.manifest)
             body = {**manifest, "spec": {**manifest["spec"], "priority": priority}}
             yield ev.PodGroupUpdated(key=key, object=Raw(canonical_json(body)))

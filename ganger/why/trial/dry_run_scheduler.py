@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.state.pre_bind import not_ready
+from ganger.domain.state.pre_bind import binding_blocker
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
@@ -66,7 +66,7 @@ class Opinion(NamedTuple):
         """What a Pod waits for, if its scheduler has already chosen its volumes or devices."""
         for place in self.decision.bindings:
             pod = replace(self.before.pods[place.pod], node=place.node)
-            found = not_ready(self.before, pod) if isinstance(place, PodAssumed) else None
+            found = binding_blocker(self.before, pod) if isinstance(place, PodAssumed) else None
             if found is not None and found.waits_for is not None:
                 return f"{pod.name} waits for {found.waits_for}"
         return None
@@ -183,7 +183,7 @@ class DryRunScheduler:
         has_history = bool({"watch", "audit"} & set(sources.split()))
         if self.shared is not None and has_history:
             entity = self._entity(state)
-            return (entity is not None and not state.queue.awake(entity) and self._refuses(state)) or None
+            return (entity is not None and not state.queue.is_woken(entity) and self._refuses(state)) or None
         if self.shared is not None and refusal.at < self.shared.newest_node_us:
             return None
         if listed and has_history and self._refused_when_recorded(state, refusal):
@@ -236,7 +236,7 @@ class DryRunScheduler:
         members of a large gang take several seconds, so the State at the first one counts as well.
         """
         entity, cluster, log = self._entity(state), self.cluster, self.cluster.log
-        changed = entity is None or state.queue.awake(entity)
+        changed = entity is None or state.queue.is_woken(entity)
         begins = log.begins_after()
         if not changed:
             yield state
@@ -277,7 +277,7 @@ class DryRunScheduler:
 def entity_of(state: State, record: Pod | Group) -> Entity | None:
     """What waits for `record` in the queue; None if nothing does."""
     if isinstance(record, Group):
-        return state.entity_with(record.kind, record.key)
+        return state.entity_of_group(record.kind, record.key)
     return None if record.node is not None or record.terminal else state.entity_of(record)
 
 

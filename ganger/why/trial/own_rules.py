@@ -45,7 +45,11 @@ def resolve_aliases(trial: Trial, group: Group) -> bool:
     levels = topologies[0].get("spec", {}).get("levels", ())
     labels = {each["alias"]: each["nodeLabel"] for each in levels if {"alias", "nodeLabel"} <= set(each)}
     leaves = state.leaves_of(root.kind, root.key)
-    groups = {each.subject: each for key in leaves for each in state.forest.chain(POD_GROUP.name, key).groups}
+    groups = {
+        each.subject: each
+        for key in leaves
+        for each in state.forest.ancestor_chain(POD_GROUP.name, key).groups
+    }
     aliased = [each for each in groups.values() if each.topology_key in labels]
     if aliased:
         trial.assume([_within(trial, each, labels[each.topology_key]) for each in aliased])
@@ -147,7 +151,7 @@ def _sharing(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[s
 
 def _root_and_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, Mapping[str, Any]]:
     """The root above `group`, and the spec of its object; an empty one if that is not of `kind`."""
-    root = state.forest.chain(group.kind, group.key).root or group
+    root = state.forest.ancestor_chain(group.kind, group.key).root or group
     found = object_of(state, kind, root.key)
     return root, found.get("spec", {}) if found and found["metadata"]["uid"] == root.uid else {}
 

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Payload, PodAssumed, PodBound
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
-from ganger.domain.state.gpu.closures import closes_to
-from ganger.domain.state.gpu.refusals import may_be_denied_anywhere
+from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
+from ganger.domain.state.gpu.refusals import may_refuse_any_binding
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -50,13 +50,17 @@ def relies_on_healing(before: State, after: State, entity: Entity, happened: Ite
     setbacks = before.gpu.setbacks
     own = before.queue.entities.get(entity.name)
     refusals = setbacks.refusals.get(entity.name, ()) if own is None else refusals_of(before, own)
-    if may_be_denied_anywhere(refusals):
+    if may_refuse_any_binding(refusals):
         return True
     unreliable = {each.node for each in refusals}
     unreliable.update(
         str(before.pods[key].node) for key in setbacks.stuck if key not in after.gpu.terminating
     )
-    closed = {node for node, errors in setbacks.device_errors.items() if closes_to(errors, entity.namespace)}
+    closed = {
+        node
+        for node, errors in setbacks.device_errors.items()
+        if is_closed_to_namespace(errors, entity.namespace)
+    }
     if not (unreliable or closed):
         return False
     placed = (

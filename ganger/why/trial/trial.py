@@ -30,8 +30,8 @@ from ganger.domain.log.events import (
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.reservations import next_timer
-from ganger.domain.state.gpu.stuck import newly_stuck
-from ganger.domain.state.objects import starting_or_ending
+from ganger.domain.state.gpu.stuck_pods import new_stuck_events
+from ganger.domain.state.objects import starting_or_ending_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -158,9 +158,9 @@ class Trial:
         from ganger.worker.kubelet import Kubelet
 
         state, end = self._own_state(), self.now + LONGEST
-        self._append(newly_stuck(state, self.now))
+        self._append(new_stuck_events(state, self.now))
         prolong_setbacks(state, self.now, end + 1)
-        changing = [key for key in starting_or_ending(state.pods.values()) if not self._is_stuck(key)]
+        changing = [key for key in starting_or_ending_keys(state.pods.values()) if not self._is_stuck(key)]
         for key in changing:
             _run_on(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
@@ -230,7 +230,7 @@ class Trial:
 def _run_on(state: State, key: str) -> None:
     """Let a Pod outlast the Trial. For a hold it is still one that ends by itself."""
     if (pod := state.pods[key]).run_us is not None or pod.spec.deadline_s is not None:
-        state.pod_to_change(key).run_us = LATEST
+        state.writable_pod(key).run_us = LATEST
 
 
 class MadeManifests(Mapping[int, Mapping[str, Any]]):

@@ -17,7 +17,7 @@ from ganger.domain.gpus.counts import total_of
 from ganger.domain.kube.resources import amounts_of
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
-from ganger.domain.state.reducer import as_observed_only
+from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.as_created import as_created
 from ganger.domain.workloads.creation.missing_pods import creation_of
@@ -51,7 +51,7 @@ class ManyJobs:
 
     @cached_property
     def _given_back(self) -> "ManyJobs":
-        return ManyJobs(self._cluster, as_observed_only(self._state), self._now)
+        return ManyJobs(self._cluster, fork_as_observed_only(self._state), self._now)
 
 
 class Demand(NamedTuple):

@@ -24,7 +24,7 @@ from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group
-from ganger.domain.state.pre_bind import not_ready
+from ganger.domain.state.pre_bind import binding_blocker
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.foreign.adapter import Adapter
@@ -53,7 +53,7 @@ def held_gangs(cluster: Cluster, state: State) -> Iterator[HeldGang]:
         return
     with_pods = {pod.group for pod in state.pods.values()}
     for _, group in sorted({**state.groups, **state.composites}.items()):
-        if not group.foreign or state.forest.chain(group.kind, group.key).root not in (None, group):
+        if not group.foreign or state.forest.ancestor_chain(group.kind, group.key).root not in (None, group):
             continue
         if not with_pods.isdisjoint(state.leaves_of(group.kind, group.key)):
             continue
@@ -92,7 +92,7 @@ def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:
         return waiter
     # kube-scheduler nominates a Pod for its node while it waits for volumes or devices.
     for pod in (replace(pod, node=pod.nominated) for pod in state.pending_of(entity) if pod.nominated):
-        if (found := not_ready(state, pod)) is not None and found.waits_for is not None:
+        if (found := binding_blocker(state, pod)) is not None and found.waits_for is not None:
             return replace(waiter, lane=BINDING, due=None, waits_for=no_attempt_needed(pod, found.waits_for))
     if entity.rejected and is_list(state):  # the objects after it in a list are no changes
         return replace(

@@ -90,7 +90,7 @@ def _preemptor_is_first(state: State, claim: ResourceClaimFacts, since: int) -> 
         if entity is None or entity.gate is not None or entity.snapshot >= since:
             continue
         node = state.nodes.facts(pod.nominated) if pod.nominated in state.node_records else None
-        if node is not None and claim.is_available_on(node) and state.queue.awake(entity):
+        if node is not None and claim.is_available_on(node) and state.queue.is_woken(entity):
             return True
     return False
 

@@ -16,7 +16,7 @@ from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch
 from ganger.api.log_stream import Tail
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.log.upcasters import draft_event
-from ganger.domain.state.conditions import as_of
+from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.state import State
 from ganger.history.changes import Changes, ObjectVersions
 from ganger.store.engine import Store
@@ -454,7 +454,7 @@ def _by_events(state: State, shown: dict[str, Any]) -> dict[str, Any]:
         return {**shown, "status": None}
     if shown["kind"] == "Pod":
         pod = state.pods[_key(shown)]
-        if as_of(state, pod, LATE) is not pod:
+        if with_current_condition(state, pod, LATE) is not pod:
             return {**shown, "status": {**status, "conditions": None}}
     return shown
 

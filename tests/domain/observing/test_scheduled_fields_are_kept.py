@@ -133,7 +133,7 @@ def _asked_by_the_reducer(full: Manifest) -> set[FieldPath]:
         return manifest
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(stored_manifests, "_plain", plain)
+        patch.setattr(stored_manifests, "_decode_json", plain)
         patch.setattr(stored_manifests, "_decode_pod" if is_pod else "_decode_object", decode)
         for variant in _variants(full):
             body = msgspec.Raw(msgspec.json.encode(variant))

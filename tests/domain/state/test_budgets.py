@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import Deletion
-from ganger.domain.state.budgets import Counted, allowance, budget_of, counted
+from ganger.domain.state.budgets import BudgetCounts, allowed_disruptions, compute_budget_status, parse_budget
 from ganger.domain.state.objects import Pod, RarePodFields, SchedulingSpec
 from support.objects.build import Manifest
 
@@ -49,13 +49,13 @@ def expression(operator: str, *values: str) -> Manifest:
     ],
 )
 def test_whom_a_budget_protects(selector: Manifest | None, protected: str) -> None:
-    budget = budget_of("default/k", {"spec": {} if selector is None else {"selector": selector}})
+    budget = parse_budget("default/k", {"spec": {} if selector is None else {"selector": selector}})
     pods = {"a": pod("a", app="a"), "b": pod("b", app="b"), "-": pod("c")}
     assert "".join(name for name, one in pods.items() if budget.protects(one)) == protected
 
 
 def test_a_budget_protects_in_its_own_namespace_only() -> None:
-    budget = budget_of("other/k", {"spec": {"selector": {"matchLabels": {"app": "a"}}}})
+    budget = parse_budget("other/k", {"spec": {"selector": {"matchLabels": {"app": "a"}}}})
     assert not budget.protects(pod("a", app="a"))
 
 
@@ -81,18 +81,20 @@ def test_what_the_controller_counts(spec: Manifest, allowed: int, desired: int) 
         pod("ended", phase="Succeeded", app="a"),
         pod("other", app="b"),
     ]
-    budget = budget_of("default/k", {"spec": {"selector": {"matchLabels": {"app": "a"}}, **spec}})
+    budget = parse_budget("default/k", {"spec": {"selector": {"matchLabels": {"app": "a"}}, **spec}})
     by_key = {one.key: one for one in pods}
-    assert counted(budget, by_key) == Counted(allowed, healthy=3, desired=desired, expected=5)
-    assert allowance(budget, by_key) == allowed
+    assert compute_budget_status(budget, by_key) == BudgetCounts(
+        allowed, healthy=3, desired=desired, expected=5
+    )
+    assert allowed_disruptions(budget, by_key) == allowed
 
 
 def test_a_written_status_counts_for_more() -> None:
     manifest = {"spec": {"minAvailable": 1}, "status": {"disruptionsAllowed": 7}}
-    assert allowance(budget_of("default/k", manifest), {}) == 7
+    assert allowed_disruptions(parse_budget("default/k", manifest), {}) == 7
 
 
 def test_no_disruption_is_allowed_of_nobody() -> None:
     selector = {"matchLabels": {"app": "a"}}
-    budget = budget_of("default/k", {"spec": {"maxUnavailable": 3, "selector": selector}})
-    assert counted(budget, {}).allowed == 0
+    budget = parse_budget("default/k", {"spec": {"maxUnavailable": 3, "selector": selector}})
+    assert compute_budget_status(budget, {}).allowed == 0

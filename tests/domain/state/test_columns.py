@@ -17,7 +17,7 @@ def test_distinct_values(column: list[str | None]) -> None:
     packed = Distinct.of(column)
     assert packed.read() == column
     assert packed.values == list(dict.fromkeys(column))
-    assert packed.those(lambda word: word is None).tolist() == [word is None for word in column]
+    assert packed.mask_where(lambda word: word is None).tolist() == [word is None for word in column]
 
 
 def test_equal_values_come_out_as_one_object_which_may_be_one_that_is_there_already() -> None:
@@ -34,7 +34,7 @@ def test_numbers(pairs: list[tuple[int, int | None]]) -> None:
     first = [one for one, _ in pairs]
     second = [one if other is None else other for one, other in pairs]
     read = Numbers.of(first).read()
-    beside = Numbers.of(second).read_beside(Numbers.of(first), read)
+    beside = Numbers.of(second).read_sharing_with(Numbers.of(first), read)
     assert (read, beside) == (first, second)
     assert all(one is other for one, other in zip(read, beside, strict=True) if one == other)
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.log import events as ev
-from ganger.domain.state.group_forest import MOST_LEVELS, Chain, Flaw, Tree
+from ganger.domain.state.group_forest import MAX_TREE_LEVELS, Chain, Flaw, Tree
 from ganger.domain.state.objects import Group, PodStage
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import fold
@@ -76,7 +76,7 @@ def all_groups(state: State) -> list[Group]:
 def is_in_ring(state: State, of: Group) -> bool:
     at: Group | None = of
     for _ in state.composites:
-        at = None if at is None or at.above is None else state.composites.get(at.above)
+        at = None if at is None or at.parent_key is None else state.composites.get(at.parent_key)
         if at is of:
             return True
     return False
@@ -90,12 +90,12 @@ def test_what_is_kept_is_what_the_plain_definitions_say(steps: list[ForestStep])
     state = story.state
     for leaf in {each.group for each in state.pods.values() if each.group} | set(state.groups):
         way, end = plain_chain(state, leaf)
-        chain = state.root_of(leaf)
+        chain = state.chain_to_root(leaf)
         assert [each.subject for each in chain.groups] == way
         assert chain.missing == (None if end in (None, "ring", "deep") else end)
         assert state.forest.entity_name(leaf) == plain_name(state, leaf)
     for each in all_groups(state):
-        assert state.forest.ready(each) is plain_ready(state, each), each.subject
+        assert state.forest.has_quorum(each) is plain_ready(state, each), each.subject
 
 
 @given(forests())
@@ -136,7 +136,7 @@ def test_a_state_that_was_encoded_keeps_the_same_forest(steps: list[ForestStep])
     again = decode_state(encode_state(story.state))
     assert encode_state(again) == encode_state(story.state)
     for each in all_groups(again):
-        assert again.forest.ready(each) is story.state.forest.ready(each)
+        assert again.forest.has_quorum(each) is story.state.forest.has_quorum(each)
     for name in again.queue.entities:
         assert again.waiting_pods(name) == story.state.waiting_pods(name)
     for number, step in enumerate(steps[:10]):  # and both go on alike
@@ -148,11 +148,11 @@ def test_a_state_that_was_encoded_keeps_the_same_forest(steps: list[ForestStep])
 # One case after the other
 
 
-@pytest.mark.parametrize("length", [1, 2, 3, MOST_LEVELS + 2])
+@pytest.mark.parametrize("length", [1, 2, 3, MAX_TREE_LEVELS + 2])
 def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
     def ready_groups() -> set[str]:
         folded, restored = (
-            {each.name for each in all_groups(state) if state.forest.ready(each)}
+            {each.name for each in all_groups(state) if state.forest.has_quorum(each)}
             for state in (story.state, decode_state(encode_state(story.state)))
         )
         assert folded == restored
@@ -240,16 +240,16 @@ def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
             id="a ring",
         ),
         pytest.param(
-            line(MOST_LEVELS - 1),
-            ("g", *(f"l{level}" for level in range(MOST_LEVELS - 1, 0, -1))),
+            line(MAX_TREE_LEVELS - 1),
+            ("g", *(f"l{level}" for level in range(MAX_TREE_LEVELS - 1, 0, -1))),
             None,
             None,
             "CompositePodGroup/default/l1",
             id="as many levels as are looked at",
         ),
         pytest.param(
-            line(MOST_LEVELS),
-            ("g", *(f"l{level}" for level in range(MOST_LEVELS, 0, -1))),
+            line(MAX_TREE_LEVELS),
+            ("g", *(f"l{level}" for level in range(MAX_TREE_LEVELS, 0, -1))),
             Flaw.DEPTH,
             None,
             "PodGroup/default/g",
@@ -261,14 +261,14 @@ def test_the_way_to_the_root(
     objects: list[dict], groups: tuple[str, ...], flaw: Flaw | None, missing: str | None, name: str
 ) -> None:
     state = MemoryLog(*objects, pod("p", group="g")).state
-    chain = state.root_of("default/g")
+    chain = state.chain_to_root("default/g")
     found = Chain(chain.groups, flaw, missing)
     assert chain == found
     assert tuple(each.name for each in chain.groups) == groups
     assert (chain.root is None) is (flaw is not None)
     assert list(state.queue.entities) == [name]
     entity = state.queue.entities[name]
-    assert (state.queue.lane(entity, 0) is Lane.INCOMPLETE) is (flaw is not None)
+    assert (state.queue.lane_of(entity, 0) is Lane.INCOMPLETE) is (flaw is not None)
 
 
 def names(tree: Tree) -> Any:
@@ -306,7 +306,7 @@ def test_children_by_age_name_and_kind() -> None:
 def test_a_tree_is_cut_below_what_is_too_deep() -> None:
     story = MemoryLog(*line(60), group("near", 1, **under("l1")), pod("p", group="near"))
     (entity,) = story.state.queue.entities.values()
-    assert story.state.tree_of(entity).levels == MOST_LEVELS + 1
+    assert story.state.tree_of(entity).levels == MAX_TREE_LEVELS + 1
 
 
 def hold_of(story: MemoryLog) -> list[str]:

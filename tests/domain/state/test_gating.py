@@ -91,7 +91,7 @@ def test_what_gates_a_group(objects: list[dict], gate: QueueGate | None) -> None
     state = MemoryLog(node("n"), *objects).state
     (entity,) = state.queue.entities.values()
     assert entity.gate == gate
-    assert state.queue.lane(entity, 0) is (Lane.ACTIVE if gate is None else gate.lane)
+    assert state.queue.lane_of(entity, 0) is (Lane.ACTIVE if gate is None else gate.lane)
     assert (decide(state, 0) is None) is (gate is not None)
 
 

@@ -323,9 +323,9 @@ def test_who_is_woken(
 ) -> None:
     story = MemoryLog(*before, *waiting).decide()
     name = "PodGroup/default/g" if len(waiting) > 1 else "Pod/default/p"
-    assert not story.state.queue.awake(story.state.queue.entities[name])
+    assert not story.state.queue.is_woken(story.state.queue.entities[name])
     story.append(event)
-    assert story.state.queue.awake(story.state.queue.entities[name]) is wakes
+    assert story.state.queue.is_woken(story.state.queue.entities[name]) is wakes
     assert missed_retries(story.state, story.now) == []
 
 
@@ -334,7 +334,7 @@ def test_of_gangs_alike_those_are_woken_that_could_use_it(size: int, woken: bool
     """There was cpu for two; that a third gets room does not matter to a gang of two."""
     story = MemoryLog(node("n", cpu="4", gpu=1), pod("busy", cpu="2", node="n"))
     story.add(*gang(size, cpu="1", gpu=1)).decide().append(gone("busy"))
-    assert story.state.queue.awake(story.state.queue.entities["PodGroup/default/g"]) is woken
+    assert story.state.queue.is_woken(story.state.queue.entities["PodGroup/default/g"]) is woken
 
 
 def test_a_change_during_an_attempt_counts_as_any_of_its_kind() -> None:
@@ -350,7 +350,7 @@ def test_a_change_during_an_attempt_counts_as_any_of_its_kind() -> None:
         snapshot=snapshot,
     )
     story.append(gone("x", "m"), attempt)
-    assert story.state.queue.awake(story.state.queue.entities["Pod/default/p"])
+    assert story.state.queue.is_woken(story.state.queue.entities["Pod/default/p"])
 
 
 @given(

@@ -7,8 +7,8 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.conditions import as_of
-from ganger.domain.state.objects import Condition
+from ganger.domain.state.conditions import with_current_condition
+from ganger.domain.state.objects import StatusCondition
 from support.objects.build import START, MemoryLog, composite, fact, group, node, pod
 
 SILENCE = 300 * SECOND
@@ -18,8 +18,8 @@ def under(parent: str) -> dict[str, str]:
     return {"parentCompositePodGroupName": parent}
 
 
-def said(story: MemoryLog, name: str, now: int) -> Condition | None:
-    return as_of(story.state, story.state.pods[f"default/{name}"], now).condition
+def said(story: MemoryLog, name: str, now: int) -> StatusCondition | None:
+    return with_current_condition(story.state, story.state.pods[f"default/{name}"], now).condition
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,9 @@ def said(story: MemoryLog, name: str, now: int) -> Condition | None:
 def test_what_is_said_after_five_minutes(objects: Sequence[dict], message: str | None) -> None:
     story = MemoryLog(node("n"), *objects, pod("p", group="g"))
     assert said(story, "p", START + SILENCE - 1) is None
-    reported = None if message is None else Condition("False", "Unschedulable", message, START + SILENCE)
+    reported = (
+        None if message is None else StatusCondition("False", "Unschedulable", message, START + SILENCE)
+    )
     assert said(story, "p", START + SILENCE) == reported
     assert said(story, "p", START + 10 * SILENCE) == reported
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.backoff import backoff_us, due_after
+from ganger.domain.state.backoff import backoff_end_time, backoff_us
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
 from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.books import MemoryCluster, missed_retries
@@ -71,7 +71,7 @@ def test_backoff_never_shrinks_and_never_exceeds_its_limit(
     ],
 )
 def test_backoff_is_over_on_the_next_whole_second(timestamp: int, backoff: int, due: int) -> None:
-    assert due_after(timestamp, backoff) == due
+    assert backoff_end_time(timestamp, backoff) == due
 
 
 def dues(story: MemoryLog, name: str, rounds: int) -> list[int]:
@@ -114,7 +114,7 @@ def test_a_success_ends_the_backoff_and_the_counting() -> None:
     story.append(*first.payloads)
     left = story.state.queue.entities[GANG]
     assert (left.unschedulable, left.errors, left.verdict) == (0, 0, LastOutcome.UNTRIED)
-    assert story.state.queue.lane(left, story.now) is Lane.ACTIVE
+    assert story.state.queue.lane_of(left, story.now) is Lane.ACTIVE
 
 
 def test_an_error_counts_for_itself() -> None:
@@ -159,7 +159,7 @@ def entity(name: str, **fields: int | str) -> Entity:
 )
 def test_order_of_the_active_lane(first: dict, second: dict) -> None:
     one, other = ({"name": "Pod/a/a", **fields} for fields in (first, second))
-    assert entity(**one).order() < entity(**other).order()
+    assert entity(**one).sort_key() < entity(**other).sort_key()
 
 
 def test_a_group_waits_since_its_object_came_and_not_its_pods() -> None:
@@ -181,7 +181,7 @@ def test_a_group_made_again_is_a_new_entity() -> None:
     story.wait(1).add(again)
     found = story.state.queue.entities[GANG]
     assert (found.uid, found.attempts, found.timestamp) == ("another", 0, story.now)
-    assert story.state.queue.lane(found, story.now) is Lane.ACTIVE
+    assert story.state.queue.lane_of(found, story.now) is Lane.ACTIVE
 
 
 def test_further_members_do_not_change_since_when_a_group_waits() -> None:
@@ -215,7 +215,7 @@ def test_members_left_over_from_a_success_keep_their_place() -> None:
 
 
 def lane(story: MemoryLog, name: str, seconds: int = 0) -> Lane:
-    return story.state.queue.lane(story.state.queue.entities[name], story.now + seconds * SECOND)
+    return story.state.queue.lane_of(story.state.queue.entities[name], story.now + seconds * SECOND)
 
 
 def test_a_refused_group_serves_its_backoff_then_rests() -> None:
@@ -247,7 +247,7 @@ def test_a_refused_pod_rests_until_it_is_woken_then_serves_what_is_left() -> Non
 def test_a_woken_pod_leaves_backoff_early_when_nobody_is_active() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2")).decide()
     story.add(node("m", cpu="4"))
-    assert story.state.queue.next_due() == 0
+    assert story.state.queue.next_due_time() == 0
     decision = decide(story.state, story.now)
     assert decision is not None
     assert decision.attempt.entity == POD
@@ -278,7 +278,7 @@ def test_a_group_never_leaves_backoff_early() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).decide()
     story.add(node("m", cpu="4"))
     assert decide(story.state, story.now) is None
-    assert story.state.queue.next_due() == story.now + 2 * SECOND
+    assert story.state.queue.next_due_time() == story.now + 2 * SECOND
     assert decide(story.state, story.now + 2 * SECOND - 1) is None
     assert decide(story.state, story.now + 2 * SECOND) is not None
 
@@ -296,7 +296,7 @@ def test_by_the_clock_a_refused_group_is_tried_again_for_ever() -> None:
     story.append(ev.SchedulerConfigured(retry="byClock")).decide()
     waits = []
     for _ in range(6):
-        due = story.state.queue.next_due()
+        due = story.state.queue.next_due_time()
         assert due is not None
         waits.append((due - story.now) // SECOND)
         story.wait(waits[-1]).decide()
@@ -309,18 +309,18 @@ def test_by_the_clock_a_refused_group_is_tried_again_for_ever() -> None:
 def test_by_the_clock_a_refused_pod_still_waits_for_an_event() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("p", cpu="2"))
     story.append(ev.SchedulerConfigured(retry="byClock")).decide()
-    assert story.state.queue.next_due() is None
+    assert story.state.queue.next_due_time() is None
     assert lane(story, POD, 3600) is Lane.UNSCHEDULABLE
 
 
 def test_by_change_a_refused_group_is_at_rest() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g")).decide()
-    assert story.state.queue.next_due() is None
+    assert story.state.queue.next_due_time() is None
     story.append(ev.SchedulerConfigured(retry="byClock"))
-    assert story.state.queue.next_due() == story.now + 2 * SECOND
+    assert story.state.queue.next_due_time() == story.now + 2 * SECOND
     story.append(ev.SchedulerConfigured())
     story.wait(2).decide()
-    assert story.state.queue.next_due() is None
+    assert story.state.queue.next_due_time() is None
 
 
 # Who wakes whom
@@ -380,10 +380,10 @@ def test_what_wakes_whom(waiter: str, change: Callable[[], ev.Payload], wakes: f
     name, objects = WAITERS[waiter]
     story = MemoryLog(*ROOMLESS, pod("waits", gates=["example.com/wait"]), *objects).decide()
     entity = story.state.queue.entities[name]
-    assert not story.state.queue.awake(entity)
+    assert not story.state.queue.is_woken(entity)
     story.append(change())
     after = story.state.queue.entities.get(name)
-    awake = after is None or after.gate is not None or story.state.queue.awake(after)
+    awake = after is None or after.gate is not None or story.state.queue.is_woken(after)
     assert awake is (waiter in wakes)
 
 
@@ -406,7 +406,7 @@ def test_the_indexes_find_whom_a_search_finds(book: MemoryCluster, seconds: list
 @given(books(min_size=8))
 def test_the_next_due_moment_is_the_first_at_which_somebody_is_due(book: MemoryCluster) -> None:
     queue = copy_state(book.state).queue
-    due = queue.next_due()
+    due = queue.next_due_time()
     if due is None:
         assert queue._first_due_by_search(book.now + 10**9 * SECOND) is None
     elif due > book.now:
@@ -419,14 +419,14 @@ def test_the_next_due_moment_is_the_first_at_which_somebody_is_due(book: MemoryC
 @given(books(min_size=8), st.integers(0, 100))
 def test_in_order_is_the_order_in_which_they_are_tried(book: MemoryCluster, seconds: int) -> None:
     now = book.now + seconds * SECOND
-    listed = list(book.state.queue.in_order(now))
+    listed = list(book.state.queue.entities_by_lane(now))
     assert {found.name for _, found in listed} == book.state.queue.entities.keys()
     for (lane, one), (next_lane, other) in pairwise(listed):
         assert list(Lane).index(lane) <= list(Lane).index(next_lane)
         if lane is next_lane is Lane.BACKOFF:
-            assert (one.due_us, one.order()) < (other.due_us, other.order())
+            assert (one.due_us, one.sort_key()) < (other.due_us, other.sort_key())
         elif lane is next_lane:
-            assert one.order() < other.order()
+            assert one.sort_key() < other.sort_key()
     if listed and listed[0][0] is Lane.ACTIVE:
         assert book.state.queue.first_due(now) is listed[0][1]
 
@@ -439,10 +439,10 @@ def test_a_stir_wakes_those_that_sleep_on_it_or_on_something_more_frequent() -> 
         ("Pod/a/move", ChangeKind.MOVE),
     ):
         queue.put(entity(name, verdict=LastOutcome.REJECTED, wakes_on=kind, snapshot=5))
-    queue.change_kind(ChangeKind.MOVE, 6)
-    assert [queue.awake(found) for found in queue.entities.values()] == [False, False, True]
-    queue.change_kind(ChangeKind.FREED, 7)
-    assert [queue.awake(found) for found in queue.entities.values()] == [False, True, True]
+    queue.record_and_wake(ChangeKind.MOVE, 6)
+    assert [queue.is_woken(found) for found in queue.entities.values()] == [False, False, True]
+    queue.record_and_wake(ChangeKind.FREED, 7)
+    assert [queue.is_woken(found) for found in queue.entities.values()] == [False, True, True]
 
 
 def test_entries_that_are_overtaken_do_not_pile_up() -> None:

@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.events import Event
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.state.objects import Condition
+from ganger.domain.state.objects import StatusCondition
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
@@ -158,19 +158,19 @@ def test_positions_follow_each_other(position: int) -> None:
 # Conditions
 
 
-def condition(story: MemoryLog, name: str) -> Condition | None:
+def condition(story: MemoryLog, name: str) -> StatusCondition | None:
     return story.state.pods[f"default/{name}"].condition
 
 
-def group_condition(story: MemoryLog) -> Condition | None:
+def group_condition(story: MemoryLog) -> StatusCondition | None:
     return story.state.groups["default/g"].condition
 
 
 def test_a_new_pod_has_a_condition_only_if_it_is_gated_or_bound() -> None:
     story = MemoryLog(pod("a"), pod("gated", gates=["x/y"]), pod("runs", node="n"))
     assert condition(story, "a") is None
-    assert condition(story, "gated") == Condition("False", "SchedulingGated", GATED_MESSAGE, START)
-    assert condition(story, "runs") == Condition("True", "", "", START)
+    assert condition(story, "gated") == StatusCondition("False", "SchedulingGated", GATED_MESSAGE, START)
+    assert condition(story, "runs") == StatusCondition("True", "", "", START)
 
 
 def test_a_refusal_names_what_became_of_each_member() -> None:
@@ -183,12 +183,12 @@ def test_a_refusal_names_what_became_of_each_member() -> None:
     ).decide()
     stopped = "minCount (4) cannot be satisfied: 2 scheduled, 1 remaining"
     assert [condition(story, f"g-{number}") for number in range(4)] == [
-        Condition("False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", START),
-        Condition("False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", START),
-        Condition("False", "Unschedulable", "0/1 nodes are available: 1 Insufficient cpu.", START),
-        Condition("False", "Unschedulable", stopped, START),
+        StatusCondition("False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", START),
+        StatusCondition("False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", START),
+        StatusCondition("False", "Unschedulable", "0/1 nodes are available: 1 Insufficient cpu.", START),
+        StatusCondition("False", "Unschedulable", stopped, START),
     ]
-    assert group_condition(story) == Condition("False", "Unschedulable", stopped + tail, START)
+    assert group_condition(story) == StatusCondition("False", "Unschedulable", stopped + tail, START)
 
 
 def test_since_when_it_is_false_stays_while_it_is_false() -> None:
@@ -202,7 +202,7 @@ def test_since_when_it_is_false_stays_while_it_is_false() -> None:
 
 def test_once_true_the_condition_of_a_group_stays_true() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="1", group="g")).decide()
-    scheduled = Condition("True", "Scheduled", "", START)
+    scheduled = StatusCondition("True", "Scheduled", "", START)
     assert group_condition(story) == scheduled
     story.wait(1).add(pod("g-1", cpu="1", group="g")).decide()
     assert condition(story, "g-1") is not None
@@ -216,7 +216,7 @@ def test_an_error_is_told_to_every_member_and_the_group() -> None:
     ).decide()
     same = "all pods in a single pod group should have the same priority as the pod group's priority"
     text = f"{same}, got 5 and 0"
-    error = Condition("False", "SchedulerError", text, START)
+    error = StatusCondition("False", "SchedulerError", text, START)
     assert (condition(story, "g-0"), condition(story, "g-1"), group_condition(story)) == (error, error, error)
 
 
@@ -270,10 +270,10 @@ def test_a_member_whose_binding_failed_waits_again_by_itself() -> None:
     )
     member, entity = story.state.pods["default/g-0"], story.state.queue.entities[GANG]
     assert (member.node, member.queued_us) == (None, story.now)
-    assert member.condition == Condition("False", "SchedulerError", "no route", story.now)
+    assert member.condition == StatusCondition("False", "SchedulerError", "no route", story.now)
     assert story.state.pods["default/g-1"].node == "n"
     assert (entity.verdict, entity.errors, entity.due_us) == (LastOutcome.ERROR, 1, story.now + 2 * SECOND)
-    assert story.state.queue.lane(entity, story.now) is Lane.BACKOFF
+    assert story.state.queue.lane_of(entity, story.now) is Lane.BACKOFF
     story.wait(2).decide()
     assert story.state.pods["default/g-0"].node == "n"
     assert not story.state.queue.entities

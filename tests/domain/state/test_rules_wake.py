@@ -182,7 +182,7 @@ GUARD = pod(
 def test_what_helps_wakes(before: list[Manifest], waiting: Manifest, event: ev.Payload) -> None:
     story = MemoryLog(*before, waiting).decide().wait(60).decide()
     entity = story.state.queue.entities["Pod/default/p"]
-    assert story.state.queue.lane(entity, story.now) is Lane.UNSCHEDULABLE
+    assert story.state.queue.lane_of(entity, story.now) is Lane.UNSCHEDULABLE
     story.append(event).wait(60).decide()
     assert story.state.pods["default/p"].node is not None
 
@@ -315,6 +315,6 @@ def test_nobody_rests_who_could_start(seed: int) -> None:
         town.story.wait(60).decide()
         state = town.story.state
         for name, entity in state.queue.entities.items():
-            if entity.gate is None and not state.queue.awake(entity):
+            if entity.gate is None and not state.queue.is_woken(entity):
                 assert not could_start(state, name, town.story.now), name
     assert encode_state(decode_state(encode_state(state))) == encode_state(state)

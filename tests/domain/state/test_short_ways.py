@@ -32,7 +32,7 @@ def long_ways() -> Iterator[None]:
 
     with (
         patch.object(State, "bind", bind),
-        patch.object(State, "_stays_alone", lambda *_: False),
+        patch.object(State, "_stays_without_parent", lambda *_: False),
         patch.object(reducer, "_is_status_report", lambda *_: False),
     ):
         yield
@@ -58,7 +58,7 @@ def known(state: State, now: int) -> tuple[object, ...]:
             state.evicted,
             state.deleting_groups,
         ),
-        [(state.forest.ready(group), state.forest.ready_below(group.key)) for group in every],
+        [(state.forest.has_quorum(group), state.forest.count_ready_children(group.key)) for group in every],
         [state.nodes.pods(node) for node in nodes],
         set(state.nodes.pods_on_nodes.peers()),
         set(queue.wake_conditions()),
@@ -69,8 +69,8 @@ def known(state: State, now: int) -> tuple[object, ...]:
 def whose_turn(state: State, now: int) -> tuple[object, ...]:
     queue = state.queue
     moments = (now, now + SECOND, now + 400 * SECOND)
-    lanes = [[(lane, entity.name) for lane, entity in queue.in_order(moment)] for moment in moments]
-    return queue.first_due(now), queue.next_due(), queue.next_incomplete_report(now), lanes
+    lanes = [[(lane, entity.name) for lane, entity in queue.entities_by_lane(moment)] for moment in moments]
+    return queue.first_due(now), queue.next_due_time(), queue.next_incomplete_report(now), lanes
 
 
 def others_act(book: MemoryCluster, random: Random) -> None:

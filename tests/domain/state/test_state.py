@@ -74,7 +74,7 @@ def test_a_restored_state_counts_the_same(book: MemoryCluster) -> None:
         left, right = (state.nodes.pods_on_nodes.places(peer, columns) for state in (restored, folded))
         assert dict(zip(*map(list, left), strict=True)) == dict(zip(*map(list, right), strict=True))
     for each in (*folded.groups.values(), *folded.composites.values()):
-        assert restored.forest.ready(each) == folded.forest.ready(each)
+        assert restored.forest.has_quorum(each) == folded.forest.has_quorum(each)
 
 
 @given(books(min_size=8))
@@ -215,7 +215,7 @@ def test_standing(made: dict, standing: PodStage) -> None:
     ],
 )
 def test_who_counts_as_created(members: list[dict], created: int) -> None:
-    assert MemoryLog(group("g", 5), *members).state.members_of("default/g").created == created
+    assert MemoryLog(group("g", 5), *members).state.members_of("default/g").created_count == created
 
 
 def test_a_dying_member_counts_until_it_is_gone() -> None:
@@ -225,10 +225,10 @@ def test_a_dying_member_counts_until_it_is_gone() -> None:
             key=f"default/{name}", group="default/g", node=on, deletion=ev.Deletion(at=0, grace=9)
         )
         story.append(marked)
-    assert story.state.members_of("default/g").created == 2
+    assert story.state.members_of("default/g").created_count == 2
     assert len(story.state.members_of("default/g").bound) == 1
     story.append(ev.PodDeleted(key="default/b", uid="uid-of-b", group="default/g", node="n"))
-    assert story.state.members_of("default/g").created == 1
+    assert story.state.members_of("default/g").created_count == 1
 
 
 def test_what_gone_pods_wanted_is_not_encoded() -> None:

@@ -12,7 +12,7 @@ from ganger.domain.log.events import Event, PodAdded
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
-from ganger.domain.state.stored_manifests import PodManifest, Specs, read_pod
+from ganger.domain.state.stored_manifests import PodManifest, SpecCache, read_pod
 
 
 def _pod(spec: dict[str, Any], namespace: str, index: str, node: str | None) -> PodManifest:
@@ -37,13 +37,13 @@ def _specs(node: str) -> list[dict[str, Any]]:
 
 
 def test_a_spec_is_the_same_whatever_was_read_before() -> None:
-    specs = Specs()
+    specs = SpecCache()
     for case in product([*_specs("n1"), *_specs("n2")], "ab", "01", (None, "n1", "n2")):
-        assert specs.read(_pod(*case)) == Specs().read(_pod(*case)), case
+        assert specs.read(_pod(*case)) == SpecCache().read(_pod(*case)), case
 
 
 def test_a_spec_from_a_template_is_that_of_the_whole_pod() -> None:
-    specs = Specs()
+    specs = SpecCache()
     for spec, namespace, index in product(_specs("n1"), "ab", "01"):
         found, labels = specs.read(_pod(spec, namespace, index, "n1")), {"index": index, "job": "j"}
         assert found.shape == shape_of(spec, namespace, labels)
@@ -51,7 +51,7 @@ def test_a_spec_from_a_template_is_that_of_the_whole_pod() -> None:
 
 
 def test_pods_of_a_job_share_their_equal_labels() -> None:
-    specs = Specs()
+    specs = SpecCache()
     *_, one, other = (specs.read(_pod({}, "a", index, f"n{index}")) for index in "012")
     assert one.peer.labels[1] is other.peer.labels[1]
 

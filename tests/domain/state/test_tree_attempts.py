@@ -5,7 +5,7 @@ from msgspec import structs
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.state.objects import Condition
+from ganger.domain.state.objects import StatusCondition
 from ganger.domain.state.queue import LastOutcome
 from support.objects.build import START, MemoryLog, composite, fact, group, node, pod
 
@@ -62,12 +62,12 @@ def test_every_level_gets_its_condition() -> None:
         bound("a-0"),
     )
     state = story.state
-    scheduled = Condition("True", "Scheduled", "", START)
+    scheduled = StatusCondition("True", "Scheduled", "", START)
     assert state.composites["default/root"].condition == scheduled
     assert state.composites["default/root"].revision == story.state.position - 1
     assert state.groups["default/a"].condition == scheduled
-    assert state.groups["default/b"].condition == Condition("False", "Unschedulable", "why", START)
-    assert state.pods["default/b-0"].condition == Condition("False", "Unschedulable", "short", START)
+    assert state.groups["default/b"].condition == StatusCondition("False", "Unschedulable", "why", START)
+    assert state.pods["default/b-0"].condition == StatusCondition("False", "Unschedulable", "short", START)
 
 
 def test_a_composite_that_was_scheduled_stays_so() -> None:
@@ -140,9 +140,9 @@ def test_members_of_all_groups_count_the_attempts_they_were_in() -> None:
 def test_a_change_of_any_group_is_one_of_its_own(change: ev.Payload) -> None:
     story = tree().add(composite("inner", 1, **under("root")))
     story.append(attempted(story, "unschedulable", finding(ROOT, "Unschedulable", "no")))
-    assert not story.state.queue.awake(story.state.queue.entities[ROOT])
+    assert not story.state.queue.is_woken(story.state.queue.entities[ROOT])
     story.append(change)
-    assert story.state.queue.awake(story.state.queue.entities[ROOT])
+    assert story.state.queue.is_woken(story.state.queue.entities[ROOT])
 
 
 def test_a_nomination_of_one_member_does_not_wake_its_own_tree() -> None:
@@ -172,7 +172,7 @@ def test_all_groups_of_a_unit_say_that_it_goes_and_none_above_it() -> None:
             uid="uid-of-a-0",
         )
     )
-    goes = Condition("True", "PreemptionByScheduler", "gone", START)
+    goes = StatusCondition("True", "PreemptionByScheduler", "gone", START)
     assert story.state.groups["default/a"].disruption == goes
     assert story.state.composites["default/root"].disruption == goes
     assert story.state.composites["default/top"].disruption is None

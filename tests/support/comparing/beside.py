@@ -10,7 +10,7 @@ from msgspec import UNSET
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state import objects
-from ganger.domain.state.conditions import as_of
+from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from reference.amounts import offered, requested
@@ -141,7 +141,7 @@ class Beside:
         on = {key: (pod.node, pod.hope) for key, pod in model.pods.items()}
         assert {key: (pod.node, pod.nominated) for key, pod in state.pods.items()} == on
         for key, pod in state.pods.items():
-            said = as_of(state, pod, model.now).condition
+            said = with_current_condition(state, pod, model.now).condition
             self._compare_condition(key, said, model.condition("Pod", key, "PodScheduled"))
             self._compare_condition(key, pod.disruption, model.condition("Pod", key, "DisruptionTarget"))
         for kind, known in (("PodGroup", model.groups), ("CompositePodGroup", model.composites)):
@@ -159,7 +159,7 @@ class Beside:
         model = self.model
         model.now = max(model.now, now)
         self.compare(state)
-        lanes = {entity.name: state.queue.lane(entity, now) for entity in state.queue.entities.values()}
+        lanes = {entity.name: state.queue.lane_of(entity, now) for entity in state.queue.entities.values()}
         assert lanes.keys() == {model.entity_of(pod) for pod in model.pods.values() if model._is_queued(pod)}
         for name, lane in lanes.items():
             assert not model.could_act(name), f"{name} rests in {lane}, but could act"
@@ -197,7 +197,9 @@ class Beside:
             for name, record in model.entities.items()
         ]
 
-    def _compare_condition(self, key: str, ours: objects.Condition | None, wanted: Condition | None) -> None:
+    def _compare_condition(
+        self, key: str, ours: objects.StatusCondition | None, wanted: Condition | None
+    ) -> None:
         if ours is None or wanted is None:
             assert ours is None, f"{key}: {ours}, expected none"
             assert wanted is None, f"{key}: no condition, expected {wanted}"

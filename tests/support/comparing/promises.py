@@ -15,7 +15,7 @@ def check_started(state: State, groups: Iterable[str]) -> None:
     """The PodGroups, by key, of which a decision bound Pods have their minimum, and so has every group above
     them; where one has a topology constraint, all that runs below it is in one domain."""
     for key in groups:
-        for above in state.root_of(key).groups:
+        for above in state.chain_to_root(key).groups:
             assert _has_started(state, above), f"{above.subject} has started below its minimum"
             _check_domain(state, above)
 

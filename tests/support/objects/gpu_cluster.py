@@ -4,9 +4,9 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import next_due
 from ganger.domain.scheduling.gpu.reservations import reservations
-from ganger.domain.state.gpu.stuck import next_stuck
+from ganger.domain.state.gpu.stuck_pods import next_stuck_time
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM
+from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM_ANNOTATION
 from ganger.testing.manifests import configuration, group, node, pod, priority_class
 from ganger.testing.memory_cluster import MemoryCluster, missed_retries
 from ganger.testing.policy import assert_policy_holds
@@ -27,7 +27,7 @@ def job(name, gpus, pods=1, *, runs=None, minimum=None, foreign=False, of_group=
         return [pod(name, **spec)]
     gang = group(name, minimum or pods, **(of_group or {}), **(HIGH if "priorityClassName" in spec else {}))
     if foreign:
-        gang["metadata"]["annotations"] = {SYSTEM: "labels"}
+        gang["metadata"]["annotations"] = {SYSTEM_ANNOTATION: "labels"}
     return [gang, *(pod(f"{name}-{number}", group=name, **spec) for number in range(pods))]
 
 
@@ -49,7 +49,7 @@ class GpuCluster(MemoryCluster):
             moments = (
                 self.kubelet.next_due(self.state),
                 next_due(self.state, self.now),
-                next_stuck(self.state),
+                next_stuck_time(self.state),
             )
             due = min((each for each in moments if each is not None), default=None)
             if due is None or due > end:

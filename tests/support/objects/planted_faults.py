@@ -67,7 +67,7 @@ def clock_in_the_reducer(setitem, read=lambda: time.time_ns() // 1000):
 
     def with_clock(state, payload, position, at):
         added(state, payload, position, at)
-        state.pod_to_change(payload.key).created_us = read()
+        state.writable_pod(payload.key).created_us = read()
 
     setitem(reducer.REDUCERS, ev.PodAdded, with_clock)
 

@@ -33,10 +33,10 @@ def gang_stays_gated(patch):
 
 
 def _negate_in_order(patch, *places):
-    order = Entity.order
+    order = Entity.sort_key
     patch.setattr(
         Entity,
-        "order",
+        "sort_key",
         lambda self: tuple(-each if at in places else each for at, each in enumerate(order(self))),
     )
 

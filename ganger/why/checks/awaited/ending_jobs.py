@@ -12,7 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
 from ganger.domain.state.asks import demand_of
-from ganger.domain.state.deadlines import longest_run
+from ganger.domain.state.deadlines import max_run_seconds
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.refused import Demand
 from ganger.domain.workloads.jobs.ownership import ownership_in
@@ -59,7 +59,7 @@ def pod_ends(case: Case, pod: Pod) -> bool:
     """Return True if `pod` ends some day: by the kind of its job, its restartPolicy or a deadline."""
     by_kind = case.once_for_all(_ends_by_kind).get(pod.key)
     ends = ends_by_itself(pod) if by_kind is None else by_kind or pod.deletion is not None
-    return ends or longest_run(case.state, pod) is not None
+    return ends or max_run_seconds(case.state, pod) is not None
 
 
 def _ends_by_kind(case: Case) -> dict[str, bool]:
@@ -251,7 +251,7 @@ def _has_quota(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> boo
 
     def will_end(workload: str, with_idle: bool) -> bool:
         members = case.state.members_of(workload)
-        if members.created and not members.bound:
+        if members.created_count and not members.bound:
             return with_idle or runs_later(case, queued.job_of(workload))
         return all(pod_ends(case, case.state.pods[key]) for key in members.bound)
 

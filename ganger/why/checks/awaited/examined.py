@@ -11,7 +11,7 @@ from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import number_of
-from ganger.domain.state.deadlines import soonest_first
+from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
@@ -35,7 +35,7 @@ def examined(case: Case, finding: Finding, jobs: Sequence[Ref], is_enough: IsEno
     stalled = standstills_among(case, jobs)
     ends = {job: can_end(case, job) for job in jobs if job not in stalled}
     ending_jobs = sorted(
-        filter(ends.get, ends), key=lambda job: soonest_first(case.state, case.about(job).job.pods)
+        filter(ends.get, ends), key=lambda job: deadline_sort_key(case.state, case.about(job).job.pods)
     )
     if awaited := fewest_enough(ending_jobs, is_enough):
         finding = replace(finding, remedies=(waiting_for(case, awaited), *finding.remedies))

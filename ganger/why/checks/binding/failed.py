@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.why.case.case import Case
@@ -31,7 +31,7 @@ class FailedBinding(Check):
     def _fault(self, case: Case, pod: Pod) -> PodFault | None:
         """The condition is that of the last attempt, so a later refusal ends this fault."""
         last = pod.condition
-        if last is None or (failure := bind_failure(last.message, is_known=was_refused(pod))) is None:
+        if last is None or (failure := bind_failure(last.message, is_known=was_binding_refused(pod))) is None:
             return None
         why, remedy = _PLUGINS.get(failure.plugin, ("the binding failed", ""))
         if failure.webhook:

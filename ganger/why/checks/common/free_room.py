@@ -16,8 +16,8 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Whole
 from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
 from ganger.domain.scheduling.gpu.rack import key_of_affinity
-from ganger.domain.state.asks import demand_of, fewest_lacking
-from ganger.domain.state.gpu.minimum import needed_members
+from ganger.domain.state.asks import count_missing_pods, demand_of
+from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.refused import Demand
@@ -130,7 +130,7 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
     key = group.topology_key
     if state.policy is not None:
         key = key or key_of_affinity(state, group)
-        needed = needed_members(state, group)
+        needed = irreplaceable_members(state, group)
         own = [pod for pod in pods if pod.key in needed]
         if _lacks_places(state, own, len(own), bound):
             return True
@@ -139,17 +139,17 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
 
 def too_large_for_domains(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
     """Return why the tree of `group` never fits: a part of it exceeds each topology domain. Else nothing."""
-    root = None if group is None else state.forest.chain(group.kind, group.key).root
+    root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or state.has_claims(pods):
         return ()
     room = FreeRoom(state, is_empty=True)
 
     def obstacle(tree: Tree) -> Phrase:
-        part, needed = tree.group, fewest_lacking(state, tree)
+        part, needed = tree.group, count_missing_pods(state, tree)
         obstacles = list(filter(None, map(obstacle, tree.children)))
         if len(tree.children) - len(obstacles) < part.min_count and obstacles:
             return obstacles[0]
-        if part.topology_key is None or state.has_bound(part):
+        if part.topology_key is None or state.has_bound_pods(part):
             return ()
         leaves = set(state.leaves_of(part.kind, part.key))
         own = [pod for pod in pods if pod.group in leaves]
@@ -166,12 +166,13 @@ def to_fit_nodes(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[s
 
     Selectors, taints and topology do not count: they are other faults. Nor does a resource that no node has.
     """
-    if any(pod.spec.entries or state.served_by_devices(pod.spec) for pod in pods):  # no count covers devices
+    # No count covers devices.
+    if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in pods):
         own = {pod.key for pod in job.pods}
         others = (pod for pod in state.pods.values() if pod.node and not pod.terminal and pod.key not in own)
         return (
             frozenset()
-            if any(pod.spec.entries or state.served_by_devices(pod.spec) for pod in others)
+            if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in others)
             else SMALLER
         )
     totals, room = state.nodes.totals(), FreeRoom(state, is_empty=True, on_all_nodes=True)

@@ -9,7 +9,7 @@ from ganger.domain.findings.commands import kubectl_on, kubectl_set
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.state.stored_manifests import SYSTEM
+from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.creation.refusals import creation_refusal
 from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
 from ganger.why.case.case import Case
@@ -89,7 +89,7 @@ def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
     if queue_named(part, case.job.parts[0]):
         return True
     manifests = case.manifests_at([group.manifest for group in case.job.groups if group.foreign]).values()
-    return any(each["metadata"]["annotations"][SYSTEM] == "Kueue" for each in manifests)
+    return any(each["metadata"]["annotations"][SYSTEM_ANNOTATION] == "Kueue" for each in manifests)
 
 
 def setting(kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object) -> Remedy:

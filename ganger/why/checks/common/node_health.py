@@ -10,7 +10,7 @@ from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Listed, Phrase, Ref
 from ganger.domain.kube import node_facts
 from ganger.domain.kube.wording import named, number_of
-from ganger.domain.state.gpu.stuck import is_unreachable
+from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -35,7 +35,7 @@ def is_lost(case: Case, node: str) -> bool:
     if state.observed is None:
         return False
     if node in state.node_records:
-        return is_unreachable(state, node)
+        return is_node_unreachable(state, node)
     return node in _gone_nodes(state, case.cluster)
 
 
@@ -117,7 +117,7 @@ def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
     nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
     which = Listed.of(*(pod.subject for pod in pods))
     what = f" on {named(nodes)} {number_of(count, 'has', 'have')} not ended"
-    if all(is_unreachable(state, node) for node in nodes):
+    if all(is_node_unreachable(state, node) for node in nodes):
         return which, f"{what}: {number_of(len(nodes), 'the node is', 'the nodes are')} unreachable"
     return which, f"{what} within the grace period"
 
@@ -125,11 +125,12 @@ def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
 def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
     """None is a forced deletion: the containers may still run, and use the devices."""
     nodes = sorted({str(pod.node) for pod in pods})
-    if state.observed is None and all(pod.held_back for pod in pods):  # a simulated kubelet stops every Pod
+    # A simulated kubelet stops every Pod.
+    if state.observed is None and all(pod.has_finalizers for pod in pods):
         phrase = ("check the finalizers of ", Listed.of(*(pod.subject for pod in pods)))
         return (Remedy(kind="checkPod", phrase=phrase),)
     look = f"check the kubelet and the container runtime of {named(nodes)}"
-    if all(is_unreachable(state, node) for node in nodes):
+    if all(is_node_unreachable(state, node) for node in nodes):
         look = f"bring {named(nodes)} back; {_IF_SHUT_DOWN}"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
     return advice("repairNode", look, *commands)

@@ -13,7 +13,7 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.kube.quantities import milli
-from ganger.domain.state.unread_claims import never_read
+from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.workloads.creation.missing_pods import MissingPods, as_pod
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.read_kinds.policies import (
@@ -97,7 +97,7 @@ class PriorityMismatch(TemplateCheck):
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("priorityClassName")
         facts = (SYSTEM_CLASSES | case.state.priority_classes).get(name) if name else NO_CLASS
-        if facts is None or (not name and never_read(case.state, PRIORITY_CLASS)):
+        if facts is None or (not name and never_read_kinds(case.state, PRIORITY_CLASS)):
             return
         giver: Phrase = (Ref(PRIORITY_CLASS.name, "", name),) if name else ("a Pod without a PriorityClass",)
         if name and not pods.asked.get("priorityClassName"):
@@ -113,7 +113,7 @@ class PriorityMismatch(TemplateCheck):
     def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         field = "priority" if refusal.words["what"] == "priority" else "preemptionPolicy"
         is_set = any(field in pods.asked for pods in to_create(case).pods)
-        if knows_templates(case) and not (is_set and never_read(case.state, PRIORITY_CLASS)):
+        if knows_templates(case) and not (is_set and never_read_kinds(case.state, PRIORITY_CLASS)):
             return None
         return Objection(((f"{field} of a Pod is not that of its PriorityClass",),), (_without(case, field),))
 

@@ -9,7 +9,7 @@ from ganger.domain.findings.edits import PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import NAMESPACE, PRIORITY_CLASS
-from ganger.domain.state.unread_claims import never_read
+from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.read_kinds.policies import (
@@ -77,7 +77,9 @@ class PriorityClassMissing(TemplateCheck):
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("priorityClassName")
-        is_read = has_listed_all(case.state, PRIORITY_CLASS) or not never_read(case.state, PRIORITY_CLASS)
+        is_read = has_listed_all(case.state, PRIORITY_CLASS) or not never_read_kinds(
+            case.state, PRIORITY_CLASS
+        )
         if name and is_read and not _exists(case, name):
             yield _no_priority_class(case, name)
 

@@ -160,7 +160,7 @@ class Reclaim:
         shapes = tuple(case.state.pods[key].spec.shape for key in gang.needed)
         alike = (gang.queue, gang.priority, gang.delayed_until, shapes, *gang.step.items())
         stamp = (case.state.position, case.now)
-        return case.state.remembered((Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
+        return case.state.cached((Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
 
     def _findings(self) -> Iterator[Finding]:
         """None if room is not the matter, or if the end of all preemptible jobs would not make it."""

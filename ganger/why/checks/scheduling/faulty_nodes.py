@@ -14,11 +14,11 @@ from ganger.domain.kube.wording import compressed, named, number_of
 from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.scheduling.group_to_try import members_of
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.state.conditions import was_refused
-from ganger.domain.state.gpu.closures import DEVICE_ERROR
-from ganger.domain.state.gpu.jobs import job_of
-from ganger.domain.state.gpu.part import DeviceErrors, Refusal
-from ganger.domain.state.gpu.refusals import denied_nodes, may_be_denied_anywhere
+from ganger.domain.state.conditions import was_binding_refused
+from ganger.domain.state.gpu.job_records import job_subject_of
+from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
+from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
+from ganger.domain.state.gpu.refusals import may_refuse_any_binding, nodes_with_refused_binding
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
@@ -89,13 +89,13 @@ def _without_refusals(state: State) -> State:
     return other
 
 
-def _avoided(case: Case, avoided: Mapping[str, Refusal | DeviceErrors]) -> Finding:
+def _avoided(case: Case, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> Finding:
     nodes, is_cause = list(avoided), case.once(waits_for_avoided_nodes)
     clauses: list[Phrase] = [(why_avoided(node, avoided[node], case.now),) for node in nodes[:_SAID]]
     if more := nodes[_SAID:]:
         clauses.append((f"{named(compressed(more))} {number_of(len(more), 'is', 'are')} avoided too",))
     clauses += _about_bindings(case)
-    if is_cause and any(isinstance(each, Refusal) for each in avoided.values()):
+    if is_cause and any(isinstance(each, NodeRefusal) for each in avoided.values()):
         clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
     which = number_of(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
     return Finding(
@@ -113,27 +113,27 @@ def _cannot_use(case: Case, which: str) -> Phrase:
     return its_pods(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
 
 
-def _refusals(case: Case) -> list[Refusal]:
+def _refusals(case: Case) -> list[NodeRefusal]:
     """The refusals of the job, the oldest first."""
     state = case.state
-    names = {job_of(state, pod) for pod in case.job.pods} if state.gpu.setbacks.refusals else ()
+    names = {job_subject_of(state, pod) for pod in case.job.pods} if state.gpu.setbacks.refusals else ()
     found = (each for name in names for each in state.gpu.setbacks.refusals.get(name, ()))
     return sorted(found, key=lambda each: (each.at_us, each.node, each.pod))
 
 
 def _about_bindings(case: Case) -> Iterator[Phrase]:
-    if may_be_denied_anywhere(refusals := case.once(_refusals)):
-        count = len(denied_nodes(refusals))
+    if may_refuse_any_binding(refusals := case.once(_refusals)):
+        count = len(nodes_with_refused_binding(refusals))
         yield (f"its bindings to {count} nodes were refused, so the cause may not be a node",)
     answers = [each.message for each in refusals if each.message]
-    if answers and not any(map(was_refused, case.job.pending)):  # else its condition is quoted
+    if answers and not any(map(was_binding_refused, case.job.pending)):  # else its condition is quoted
         yield (f"the API server said: {answers[-1]}",)
 
 
-def _look_at(case: Case, node: str, record: Refusal | DeviceErrors) -> tuple[Remedy, ...]:
-    reason = record.reason if isinstance(record, Refusal) else DEVICE_ERROR
+def _look_at(case: Case, node: str, record: NodeRefusal | DeviceErrors) -> tuple[Remedy, ...]:
+    reason = record.reason if isinstance(record, NodeRefusal) else DEVICE_ERROR
     if reason == BINDING_REFUSED:
-        which = "its bindings" if may_be_denied_anywhere(case.once(_refusals)) else f"bindings to {node}"
+        which = "its bindings" if may_refuse_any_binding(case.once(_refusals)) else f"bindings to {node}"
         look = f"check which admission policy or webhook refuses {which}"
         return advice(
             "fixBinding", look, kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations")
@@ -166,11 +166,11 @@ def _as_reported(case: Case, unit: SchedulingUnit) -> Finding:
 def _tried_last(case: Case) -> Iterator[Finding]:
     """The job skips no node, but its binding was just refused, or it waits after a refusal."""
     refusals = case.once(_refusals)
-    if not refusals or not (refused_entity(case) or any(map(was_refused, case.job.pending))):
+    if not refusals or not (refused_entity(case) or any(map(was_binding_refused, case.job.pending))):
         return
     last = refusals[-1]
     clauses: list[Phrase] = [(what_refused(last),), *_about_bindings(case)]
-    if not may_be_denied_anywhere(refusals):
+    if not may_refuse_any_binding(refusals):
         clauses.append(("ganger tries that node only if no other node has room",))
     yield Finding(
         code=_REFUSES,

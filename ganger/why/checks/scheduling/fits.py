@@ -10,7 +10,7 @@ from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.domain.kube.wording import named
-from ganger.domain.state.conditions import SCHEDULER_ERROR, was_refused
+from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.why.case.case import Case
@@ -97,7 +97,7 @@ def _fits(case: Case, unit: SchedulingUnit) -> Finding:
 
 
 def _failed_to_bind(pod: Pod) -> bool:
-    return bool(pod.condition and bind_failure(pod.condition.message, is_known=was_refused(pod)))
+    return bool(pod.condition and bind_failure(pod.condition.message, is_known=was_binding_refused(pod)))
 
 
 def _scheduler_fails(case: Case, said: Quoted, room: str) -> Finding:

@@ -21,7 +21,7 @@ from ganger.domain.scheduling.group_tree import run_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import shaped
 from ganger.domain.scheduling.policies import branch_for, policy_of
-from ganger.domain.state.gpu.part import DeviceErrors, Refusal
+from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -132,7 +132,7 @@ def is_kept_off(case: Case) -> bool:
     )
 
 
-def avoided_by(case: Case) -> dict[str, Refusal | DeviceErrors]:
+def avoided_by(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:
     """The nodes that count as full for the refused job, because they have refused Pods."""
     entity = refused_entity(case)
     return (

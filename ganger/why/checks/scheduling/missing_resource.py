@@ -281,7 +281,7 @@ class ClassResources(Check):
         state, asking = case.state, dict[str, set[str]]()
         for pod in case.job.pending:
             if is_ours(pod.spec.scheduler, state.schedules):
-                for each in state.served_by_devices(pod.spec):
+                for each in state.requests_served_by_devices(pod.spec):
                     if each.amount:
                         asking.setdefault(each.resource, set()).add(pod.key)
         for resource, pods in sorted(asking.items()):

@@ -15,7 +15,7 @@ from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import so_many
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.holds import fits_when_others_end
-from ganger.domain.state.conditions import was_refused
+from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.domain.workloads.jobs.reader import OwnDomains
@@ -49,7 +49,7 @@ class NoRoom(Check):
         unit = case.unit
         if unit is None or unit.standing is not Standing.REFUSED:
             return
-        if any(map(was_refused, unit.pods)) or unit.reported.names_refused_binding:
+        if any(map(was_binding_refused, unit.pods)) or unit.reported.names_refused_binding:
             return  # there was room: the stage `binding` has the cause
         if case.once(is_kept_off) or case.once(waits_for_avoided_nodes):
             return

@@ -49,7 +49,9 @@ class NotTried(Check):
         elif unit.standing is Standing.DONE and not case.job.parts and not case.job.pods:
             yield from _without_pods(case, unit)
         elif unit.standing is Standing.NOT_ADMITTED and unit.group is not None:
-            is_empty = unit.group.kind == POD_GROUP and not case.state.members_of(unit.group.key).created
+            is_empty = (
+                unit.group.kind == POD_GROUP and not case.state.members_of(unit.group.key).created_count
+            )
             quorum = None if is_empty else unit.logged.quorum
             if quorum is not None and quorum.created and missing_below(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
@@ -116,7 +118,7 @@ def _with_sizes(case: Case, unit: SchedulingUnit, found: Finding) -> Finding:
     job, group = case.job, unit.group
     if group is None or not job.parts or job.missing:
         return found
-    has = case.state.members_of(group.key).created
+    has = case.state.members_of(group.key).created_count
     if not 0 < has < group.min_count:
         return found
     change = Remedy(kind="matchSizes", phrase=(), subjects=(group.subject,), after=str(has))

@@ -18,7 +18,7 @@ from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, why_no_hold
 from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
 from ganger.domain.scheduling.gpu.reservations import reservations
 from ganger.domain.state.deadlines import latest_end
-from ganger.domain.state.gpu.jobs import PROPER_RUN_US, RETURN_US, end_of_return
+from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return_window_end
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.why.case.case import Case
@@ -112,7 +112,7 @@ def _without_return(case: Case, name: str) -> Iterator[Finding]:
     record = case.state.gpu.jobs.get(name)
     if record is None or record.owner == name or not record.lacking or record.whole_us is not None:
         return
-    if (end := end_of_return(record)) is not None and end <= case.now:
+    if (end := return_window_end(record)) is not None and end <= case.now:
         run = f"it has not run for {duration(PROPER_RUN_US)} since it lost Pods at {rfc3339(end - RETURN_US)}"
         kept = "its nodes" if record.is_disrupted else "its nodes and its wait"
         rule = f"without such a run, a gang keeps {kept} for {duration(RETURN_US)}"
@@ -202,7 +202,7 @@ def _lasting_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) 
     shapes = {pod.spec.shape: pod for pod in pods}
     for node in sorted({node for pod in shapes.values() for node in room.nodes_for(pod)}):
         ending = {each.pod.key for each in forecast.of_node(node).endings}
-        staying = (state.pods[key] for key in sorted(state.residents.on(node)) if key not in ending)
+        staying = (state.pods[key] for key in sorted(state.pods_by_node.pods_on(node)) if key not in ending)
         lasting += [pod for pod in staying if state.entity_name(pod) != entity.name]
     room.take(lasting)
     asked = {name for shape in shapes for name, _ in shape.requests}

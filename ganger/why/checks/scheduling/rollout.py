@@ -67,7 +67,7 @@ class Rollout(Check):
             f"is {limits.unavailable} of {so_many(limits.replicas, 'replica')}",
         )
         group = case.state.groups.get(new[0].group or "") if new else None
-        members = 0 if group is None else case.state.members_of(group.key).created
+        members = 0 if group is None else case.state.members_of(group.key).created_count
         if group is not None and members < group.min_count <= limits.replicas and not job.missing:
             summary = "its rollout waits for a gang that the surge cannot fill"
             why = f"the gang needs {group.min_count} new Pods, and the rollout creates only {members}"

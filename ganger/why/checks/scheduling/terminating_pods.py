@@ -11,7 +11,7 @@ from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
 from ganger.domain.kube.wording import number_of
-from ganger.domain.state.gpu.stuck import is_unreachable
+from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -77,9 +77,9 @@ def _in_the_way(case: Case, stuck: list[Pod]) -> list[Pod]:
     room.leave_out(case.once(avoided_by))
     # An unreachable node with a logged Pod counts as if it were back: that is also how the Pod would end.
     dead = {str(pod.node) for pod in stuck if pod.key in case.state.gpu.setbacks.stuck}
-    if dead := {node for node in dead if is_unreachable(case.state, node)}:
+    if dead := {node for node in dead if is_node_unreachable(case.state, node)}:
         others = (node for node in case.state.nodes.names() if node not in dead)
-        room.leave_out(node for node in others if is_unreachable(case.state, node))
+        room.leave_out(node for node in others if is_node_unreachable(case.state, node))
         pods = list(map(_tolerating_unreachable, pods))
     room.take(stuck, -1)
     if room.places(pods) < lacking:

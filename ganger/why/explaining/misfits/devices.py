@@ -30,7 +30,7 @@ from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant
+from ganger.domain.state.unread_claims import evaluable_claimant
 from ganger.why.explaining.analysis import ClaimObstacle, RootCause
 
 _COMPARED = 128
@@ -46,7 +46,7 @@ def device_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimO
     pod = next((pod for pod in pods if state.entity_of(pod) is not None), None)
     if pod is None or (entity := state.entity_of(pod)) is None:
         return []
-    claimant = judged_claimant(state, pod)
+    claimant = evaluable_claimant(state, pod)
     if not (claimant.entries or claimant.extended):
         return []
     if unusable := list(_unusable_device_claims(state, pod)):
@@ -65,7 +65,7 @@ class _DeviceRefusal:
 
     def __init__(self, state: State, turn: TriedPod, cycle: DeviceCycle) -> None:
         self._state, self._turn, self._cycle = state, turn, cycle
-        self._pod = judged_claimant(state, turn.pod)
+        self._pod = evaluable_claimant(state, turn.pod)
         self._nodes = turn.usage.columns.facts
         self._evaluation = evaluate(turn.usage, turn.shape)
 
@@ -308,7 +308,9 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
         return None
     for pod in state.pending_of(entity):
         for found in _missing_claims(state, pod):
-            groups = () if pod.group is None else state.forest.chain(POD_GROUP.name, pod.group).groups
+            groups = (
+                () if pod.group is None else state.forest.ancestor_chain(POD_GROUP.name, pod.group).groups
+            )
             return RootCause(
                 kind=CauseKind.RESOURCE_CLAIMS,
                 path=tuple(each.subject for each in reversed(groups)) or (pod.subject,),
@@ -321,7 +323,7 @@ def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
 
 
 def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
-    claimant = judged_claimant(state, pod)
+    claimant = evaluable_claimant(state, pod)
     names = claimant.claim_names()
     for entry in claimant.entries:
         if name := names.get(entry.name):
@@ -339,7 +341,7 @@ def _absent(name: str, pod: Pod) -> ClaimObstacle:
 
 def _unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     yield from _missing_claims(state, pod)
-    for name in filter(None, judged_claimant(state, pod).claim_names().values()):
+    for name in filter(None, evaluable_claimant(state, pod).claim_names().values()):
         claim = state.devices.claims.get(f"{pod.namespace}/{name}")
         if claim is None or claim.allocation is not None:
             continue

@@ -34,7 +34,7 @@ from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.state.unread_claims import judged_claimant, never_read
+from ganger.domain.state.unread_claims import evaluable_claimant, never_read_kinds
 from ganger.domain.volumes.facts import SELECTED_NODE, VolumeClaimFacts, VolumeFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import (
@@ -100,7 +100,7 @@ def volume_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimO
     """
     pods = (state.pods[key] for key in found.pods if key in state.pods)
     pod = next((pod for pod in pods if pod.node is None and not pod.terminal), None)
-    if pod is None or (needs := judged_claimant(state, pod).volumes) is None:
+    if pod is None or (needs := evaluable_claimant(state, pod).volumes) is None:
         return []
     waiting = PodWithVolumes(state, pod, needs, now)
     if not found.nodes:
@@ -325,7 +325,7 @@ def binding_of(state: State, claim: VolumeClaimFacts) -> str:
         return f"{'has lost its' if claim.phase == 'Lost' else 'is bound to'} volume {claim.volume}"
     if state.volumes.is_delayed(claim) and claim.selected_node is None:
         return "is not bound: it waits until a node is chosen for a Pod which uses it"
-    if state.observed is not None and never_read(state, STORAGE_CLASS, PERSISTENT_VOLUME):
+    if state.observed is not None and never_read_kinds(state, STORAGE_CLASS, PERSISTENT_VOLUME):
         return "is not bound"
     return f"is not bound: {_why_unbound(state.volumes, claim)}"
 

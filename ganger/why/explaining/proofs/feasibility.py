@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from ganger.domain.describing.figures import PodPlacement
 from ganger.domain.errors import PluginError
-from ganger.domain.state.gpu.minimum import leaders_are_enough, needed_members
+from ganger.domain.state.gpu.minimum import followers_complete_minimum, irreplaceable_members
 from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -38,7 +38,7 @@ def feasibility(state: State, entity: Entity, now: int) -> Feasibility:
 
 
 def _feasibility(state: State, entity: Entity, now: int) -> Feasibility:
-    if (root := state.group_of(entity.name)) is not None and leaders_are_enough(state, root):
+    if (root := state.group_of(entity.name)) is not None and followers_complete_minimum(state, root):
         return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
     argument = infeasible(state, entity, now)
     if argument is not None:
@@ -59,7 +59,9 @@ def _lacks_needed(state: State, root: Group | None, searched: Searched) -> bool:
     if state.policy is None or root is None:
         return False
     leaves = (state.groups[key] for key in state.leaves_of(root.kind, root.key) if key in state.groups)
-    needed = {key for leaf in leaves for key in needed_members(state, leaf) if state.pods[key].node is None}
+    needed = {
+        key for leaf in leaves for key in irreplaceable_members(state, leaf) if state.pods[key].node is None
+    }
     return not needed.issubset(key for key, _ in searched.found)
 
 

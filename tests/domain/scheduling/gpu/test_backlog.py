@@ -105,7 +105,7 @@ class AllContenders:
     def __init__(self, state, now, with_kept_room):
         queue, lines = state.queue, {}
         self.state, self.now, names = state, now, set(state.gpu.holds)
-        for entity in sorted(queue.entities.values(), key=Entity.order):
+        for entity in sorted(queue.entities.values(), key=Entity.sort_key):
             demand = queue.refused.demand_of(entity.name)
             if demand is not None and entity.name not in with_kept_room:
                 lines.setdefault(demand, {}).setdefault(entity.namespace, entity)
@@ -126,7 +126,7 @@ class AllContenders:
 
 
 def a_line_for_each_entity(capacity, of_class):
-    entries = ((capacity._state.queue.entities[name].order(), name) for name in of_class.names())
+    entries = ((capacity._state.queue.entities[name].sort_key(), name) for name in of_class.entity_names())
     return [(entry[0], iter([entry])) for entry in entries]
 
 

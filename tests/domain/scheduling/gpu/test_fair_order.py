@@ -72,7 +72,7 @@ def in_plain_order(state, now, order):
         used[pod.namespace] += state.gpus_of(pod) if pod.node and not pod.terminal else 0
     for each in policy_of(state).reservations(now):
         rooms.update(dict.fromkeys(each.entities, 1 if each.purpose is Purpose.LONG_WAIT else 0))
-    for entity in sorted(state.queue.entities.values(), key=lambda each: each.order()):
+    for entity in sorted(state.queue.entities.values(), key=lambda each: each.sort_key()):
         if entity.gate is None:
             lines[entity.namespace if order == "fair" else None].append(entity)
     found = []
@@ -87,10 +87,10 @@ def in_plain_order(state, now, order):
 def by_trying_every_gang(state, now, entities):
     due = state.queue.first_due(now)
     for entity in entities:
-        lane = state.queue.lane(entity, now)
+        lane = state.queue.lane_of(entity, now)
         if entity is due or lane is Lane.ACTIVE:
             return decide_for(state, entity, now)
-        in_backoff = entity.verdict is not LastOutcome.WAITING and state.queue.awake(entity)
+        in_backoff = entity.verdict is not LastOutcome.WAITING and state.queue.is_woken(entity)
         if not in_backoff and has_effect(state, entity, decision := decide_for(state, entity, now)):
             return decision
     return None

@@ -1,4 +1,4 @@
-"""Which nodes are closed after device errors.
+"""The closing of nodes to new Pods after device errors.
 
 Only device errors close a node to other jobs than the one that it has refused, and only to other namespaces
 if two namespaces have had them: a tenant can cause such errors itself.
@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.gpu.part import DeviceErrors, namespace_of
-from ganger.domain.state.gpu.pauses import doubled
+from ganger.domain.state.gpu.pauses import exponential_backoff
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import ChangeKind
 from ganger.domain.state.state import State
@@ -23,13 +23,13 @@ _FIRST_CLOSURE_US: Final = 60 * SECOND
 _LONGEST_CLOSURE_US: Final = 4 * 3600 * SECOND
 
 
-def closes_to(errors: DeviceErrors, namespace: str) -> bool:
+def is_closed_to_namespace(errors: DeviceErrors, namespace: str) -> bool:
     """Whether the node has been closed to the Pods of `namespace`, and has not admitted one since."""
     return errors.times > 0 and errors.namespace in (None, namespace)
 
 
-def count_error(state: State, node: str, job: str, at: int) -> None:
-    """The kubelet of `node` could not allocate the devices for a Pod of `job`."""
+def record_device_error(state: State, node: str, job: str, at: int) -> None:
+    """Record that the kubelet of `node` could not allocate devices for `job`; this may close the node."""
     by_node = state.gpu.setbacks.device_errors
     errors = by_node.get(node, DeviceErrors())
     jobs = errors.jobs
@@ -38,12 +38,12 @@ def count_error(state: State, node: str, job: str, at: int) -> None:
     if len(jobs) < JOBS_TO_CLOSE or at < errors.until_us:
         by_node[node] = replace(errors, jobs=jobs)
     else:
-        closure = min(doubled(_FIRST_CLOSURE_US, errors.times), _LONGEST_CLOSURE_US)
+        closure = min(exponential_backoff(_FIRST_CLOSURE_US, errors.times), _LONGEST_CLOSURE_US)
         by_node[node] = DeviceErrors(jobs, errors.times + 1, at + closure)
 
 
-def pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, is_admitted: bool) -> None:
-    """Follow the Pod that tries a closed node. `pod` may be gone; before, it `was_placed` on a node."""
+def on_pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, is_admitted: bool) -> None:
+    """Track the Pod that probes a closed node. `pod` may be gone; `was_placed` is its earlier state."""
     by_node = state.gpu.setbacks.device_errors
     is_placed = pod.key in state.pods and pod.node is not None and not pod.terminal
     for node, errors in list(by_node.items()) if pod.spec.extended else ():
@@ -52,12 +52,17 @@ def pod_changed(state: State, pod: Pod, position: int, *, was_placed: bool, is_a
             state.queue.note(ChangeKind.FREED, position)
         elif errors.probe == pod.key and not is_placed:
             by_node[node] = replace(errors, probe=None)
-        elif node == pod.node and is_placed and not was_placed and closes_to(errors, pod.namespace):
+        elif (
+            node == pod.node
+            and is_placed
+            and not was_placed
+            and is_closed_to_namespace(errors, pod.namespace)
+        ):
             by_node[node] = replace(errors, probe=errors.probe or pod.key)
 
 
-def node_changed(state: State, node: str, at: int, *, forgets: bool) -> None:
-    """The node may have been repaired, so one job may try it at once. A deleted node is forgotten."""
+def on_node_changed(state: State, node: str, at: int, *, forgets: bool) -> None:
+    """Let one job try the node at once, since it may have been repaired. Forget a deleted node."""
     by_node = state.gpu.setbacks.device_errors
     if (errors := by_node.pop(node, None)) is not None and node in state.nodes:
         times = min(errors.times, 1) if forgets else errors.times

@@ -19,11 +19,11 @@ from ganger.domain.kube.policy import FAIR
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.gpu.part import JobRecord
-from ganger.domain.state.gpu.stuck import is_told_to_stop
+from ganger.domain.state.gpu.stuck_pods import is_being_deleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.state.wanted_pods import controller_of, failed_pods, owner_of, pods_wanted
+from ganger.domain.state.wanted_pods import controller_of, failed_pod_count, operator_job_of, wanted_pod_count
 
 RETURN_US: Final = 3600 * SECOND
 PROPER_RUN_US: Final = 600 * SECOND
@@ -36,35 +36,35 @@ _LONGEST_BACKOFF_US: Final = 600 * SECOND
 _REVISIONS: Final = ("controller-revision-hash", "pod-template-hash")
 
 
-def job_of(state: State, pod: Pod) -> str:
-    """The subject that `pod` shares with its replacements: its gang, else its controller, else its own."""
+def job_subject_of(state: State, pod: Pod) -> str:
+    """Return the subject that `pod` shares with its replacements: its gang, its controller, or itself."""
     return (pod.group is None and controller_of(pod)) or state.entity_name(pod)
 
 
-def job_of_entity(state: State, entity: Entity) -> str:
-    return job_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
+def job_subject_of_entity(state: State, entity: Entity) -> str:
+    return job_subject_of(state, state.pods[entity.key]) if entity.is_pod else entity.name
 
 
-def record_of(state: State, pod: Pod) -> JobRecord | None:
+def job_record_of(state: State, pod: Pod) -> JobRecord | None:
     """Return the record of the job of `pod`. A rollout is a new job, so its Pods have none at first."""
-    record = state.gpu.jobs.get(job_of(state, pod)) if state.gpu.jobs else None
+    record = state.gpu.jobs.get(job_subject_of(state, pod)) if state.gpu.jobs else None
     return record if record is not None and record.revision == _revision_of(pod) else None
 
 
-def end_of_return(record: JobRecord | None) -> int | None:
+def return_window_end(record: JobRecord | None) -> int | None:
     return None if record is None or record.lost_us is None else record.lost_us + RETURN_US
 
 
-def is_returning(record: JobRecord | None, now: int) -> bool:
-    return (end := end_of_return(record)) is not None and now < end
+def is_in_return_window(record: JobRecord | None, now: int) -> bool:
+    return (end := return_window_end(record)) is not None and now < end
 
 
-def has_run_properly(since: int | None, now: int) -> bool:
+def has_run_long_enough(since: int | None, now: int) -> bool:
     return since is not None and now - since >= PROPER_RUN_US
 
 
 def backoff_of(record: JobRecord) -> int:
-    """Return how long the Job controller waits after the last failure; 0 for Pods of another controller."""
+    """Return the Job controller's delay after the last failure; 0 for Pods of another controller."""
     return record.failures and min(_FIRST_BACKOFF_US << min(record.failures - 1, 16), _LONGEST_BACKOFF_US)
 
 
@@ -78,36 +78,36 @@ class PodBefore(NamedTuple):
     waiting_since: int | None
 
 
-def before_event(state: State, key: str, payload: ev.Payload) -> PodBefore | None:
+def capture_pod_before(state: State, key: str, payload: ev.Payload) -> PodBefore | None:
     if (pod := state.pods.get(key)) is None:
         return None
     entity = state.entity_of(pod) if type(payload) in (ev.PodAssumed, ev.PodBound) else None
     root = None if entity is None or entity.is_pod else state.group_of(entity.name)
     since = None if entity is None or (root is not None and state.has_minimum(root)) else entity.timestamp
-    return PodBefore(pod, job_of(state, pod), pod.node, _is_active(state, pod), since)
+    return PodBefore(pod, job_subject_of(state, pod), pod.node, _is_active(state, pod), since)
 
 
-def after_event(state: State, key: str, before: PodBefore | None, payload: ev.Payload, at: int) -> None:
+def update_job_record(state: State, key: str, before: PodBefore | None, payload: ev.Payload, at: int) -> None:
     """Update the record of the job of the Pod `key`, to which `payload` has just been applied."""
     pod, jobs = state.pods.get(key), state.gpu.jobs
     if before is None:
         if pod is not None and pod.group is None and pod.node is None:
-            _single_pod_added(state, pod, at)
+            _on_single_pod_added(state, pod, at)
         return
-    if before.waiting_since is not None and (record := _record_or_new(state, before)) is not None:
+    if before.waiting_since is not None and (record := _get_or_create_record(state, before)) is not None:
         jobs[before.job] = replace(record, starting_wait_us=max(at - before.waiting_since, 0))
     # The last answer to the bindings of a gang can be the refusal of a member above its minimum.
     is_answer = isinstance(payload, ev.PodBound) or (before.pod.group and type(payload) is ev.BindingFailed)
     if is_answer and (record := jobs.get(before.job)):
         if has_started(state, state.entity_name(before.pod)):
-            jobs[before.job] = _started(state, record, before.pod, at, is_whole=True)
-    elif isinstance(payload, ev.PodEvicted) and (record := _record_or_new(state, before)):
+            jobs[before.job] = _record_after_start(state, record, before.pod, at, is_whole=True)
+    elif isinstance(payload, ev.PodEvicted) and (record := _get_or_create_record(state, before)):
         if payload.released:
             jobs[before.job] = replace(record, lost_us=None, is_released=True)
         else:  # a hold on its nodes ends before its deletion shows
-            jobs[before.job] = _noting_holds(state, record, before)
+            jobs[before.job] = _with_nodes_held_by_others(state, record, before)
     if before.is_active and not (pod is not None and _is_active(state, pod)):
-        _pod_ended(state, before, pod or before.pod, at)
+        _on_pod_ended(state, before, pod or before.pod, at)
 
 
 def has_started(state: State, name: str) -> bool:
@@ -129,26 +129,28 @@ def is_victim(pod: Pod) -> bool:
 
 
 def _is_active(state: State, pod: Pod) -> bool:
-    return not (pod.terminal or is_told_to_stop(state, pod))
+    return not (pod.terminal or is_being_deleted(state, pod))
 
 
 def _revision_of(pod: Pod) -> str:
     return next((value for label, value in pod.labels if label in _REVISIONS), "") if pod.service else ""
 
 
-def _record_or_new(state: State, before: PodBefore) -> JobRecord | None:
-    """Return None if no owner is known that wants Pods. A job can have started before the log began."""
+def _get_or_create_record(state: State, before: PodBefore) -> JobRecord | None:
+    """Return the job's record, or a new one for a job older than the log; None if no owner wants Pods."""
     record, revision = state.gpu.jobs.get(before.job), _revision_of(before.pod)
     if record is not None and (record.revision == revision or before.waiting_since is None):
         return record if record.revision == revision else None  # an old Pod of a rollout is no loss
     objects, pod = state.read_objects, before.pod
-    owner = (pod.group and owner_of(objects, pod)) or controller_of(pod)
+    owner = (pod.group and operator_job_of(objects, pod)) or controller_of(pod)
     return (
-        JobRecord(owner, revision, whole_us=pod.started_us) if owner and pods_wanted(objects, owner) else None
+        JobRecord(owner, revision, whole_us=pod.started_us)
+        if owner and wanted_pod_count(objects, owner)
+        else None
     )
 
 
-def _started(state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool) -> JobRecord:
+def _record_after_start(state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bool) -> JobRecord:
     """Return `record` once `pod` is bound. Unless `is_whole`, its gang has never got its minimum."""
     pause = state.gpu.setbacks.preemptions.get(state.entity_name(pod))
     if pause is not None and pause.victims:
@@ -170,7 +172,7 @@ def _started(state: State, record: JobRecord, pod: Pod, at: int, *, is_whole: bo
     )
 
 
-def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
+def _on_pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
     jobs = state.gpu.jobs
     if pod.phase == "Succeeded":
         if before.job in jobs:
@@ -179,31 +181,33 @@ def _pod_ended(state: State, before: PodBefore, pod: Pod, at: int) -> None:
     is_ours = pod.spec.scheduler in (state.schedules or state.config.scheduler_names)
     if not is_ours or (before.node is None and before.job not in jobs):
         return
-    if (record := _record_or_new(state, before)) is None:
+    if (record := _get_or_create_record(state, before)) is None:
         return
     if (name := dict(pod.labels).get(JOB_NAME)) is not None:  # it counts a deleted Pod as failed, too
         job = f"Job/{pod.namespace}/{name}"
-        earlier = record.failures or state.gpu.failures.pop(job, 0) or failed_pods(state.read_objects, job)
+        earlier = (
+            record.failures or state.gpu.failures.pop(job, 0) or failed_pod_count(state.read_objects, job)
+        )
         record = replace(record, failures=earlier + 1)
     if before.node is not None and pod.group is not None and record.starting_wait_us is not None:
-        record = record if record.is_released else _started(state, record, pod, at, is_whole=False)
+        record = record if record.is_released else _record_after_start(state, record, pod, at, is_whole=False)
     if before.node is not None and not record.is_released:
         begins = pod.started_us, pod.started_us if pod.group is None else record.whole_us
-        if all(has_run_properly(each, at) for each in begins):
+        if all(has_run_long_enough(each, at) for each in begins):
             record = replace(record, lost_us=at, pause=None, unpaid=None)
-        if record.whole_us is not None and not _keeps_minimum(state, before.job):
+        if record.whole_us is not None and not _still_has_minimum(state, before.job):
             record = replace(record, whole_us=None)
         lost_us = at if record.lost_us is None else record.lost_us
         pause = record.unpaid or record.pause
         record = replace(record, lost_us=lost_us, lacking=record.lacking + 1, pause=pause, unpaid=None)
         if not is_victim(pod):
-            record = _noting_holds(state, record, before)
+            record = _with_nodes_held_by_others(state, record, before)
         if pod.group is not None and pod.disruption is not None:
             record = replace(record, is_disrupted=True)
     jobs[before.job] = record
 
 
-def _noting_holds(state: State, record: JobRecord, lost: PodBefore) -> JobRecord:
+def _with_nodes_held_by_others(state: State, record: JobRecord, lost: PodBefore) -> JobRecord:
     nodes = set(record.held_by_others)
     for name, held in state.gpu.holds.items() if lost.pod.group is not None else ():
         holder = state.queue.entities.get(name)
@@ -212,49 +216,51 @@ def _noting_holds(state: State, record: JobRecord, lost: PodBefore) -> JobRecord
     return replace(record, held_by_others=tuple(sorted(nodes)))
 
 
-def _keeps_minimum(state: State, gang: str) -> bool:
+def _still_has_minimum(state: State, gang: str) -> bool:
     if (root := state.group_of(gang)) is None:
         return False
     leaving = Counter(str(pod.group) for pod in state.bound_below(root.kind, root.key) if pod.deletion)
     return state.has_minimum(root, {group: -count for group, count in leaving.items()})
 
 
-def _single_pod_added(state: State, pod: Pod, at: int) -> None:
+def _on_single_pod_added(state: State, pod: Pod, at: int) -> None:
     """Let `pod` take the place of a lost one, if its job lacks one. `waits` then reads `GpuPart.ahead`."""
-    record, part = record_of(state, pod), state.gpu
+    record, part = job_record_of(state, pod), state.gpu
     if record is not None and record.lacking:
-        end = end_of_return(record)
+        end = return_window_end(record)
         if end is not None and at < end:
             part.ahead[pod.subject] = end, record.waited_us
-        part.jobs[job_of(state, pod)] = replace(record, lacking=record.lacking - 1 if end and at < end else 0)
+        part.jobs[job_subject_of(state, pod)] = replace(
+            record, lacking=record.lacking - 1 if end and at < end else 0
+        )
 
 
-def kept_wait(state: State, entity: Entity, newest: Pod) -> int:
+def carried_over_wait(state: State, entity: Entity, newest: Pod) -> int:
     """Return how long the job of `entity` had waited before it started, if `entity` is its return; else 0."""
     if entity.is_pod:
         return state.gpu.ahead.get(entity.name, (0, 0))[1]
-    record = record_of(state, newest)
+    record = job_record_of(state, newest)
     if record is None or not record.lacking:
         return 0
-    if not (record.is_disrupted or is_returning(record, newest.created_us)):
+    if not (record.is_disrupted or is_in_return_window(record, newest.created_us)):
         return 0
     counted = max(record.started_us - newest.created_us, 0)  # a Pod that was pending then has its own wait
     return max(record.waited_us - counted, 0)
 
 
 def goes_first_in_namespace(state: State, entity: Entity) -> bool:
-    """Another order than `fair` has no namespaces, so a returning Pod would pass other teams there."""
+    """Whether `entity` replaces a lost Pod, under `fair`: in other orders it would pass other teams."""
     return entity.name in state.gpu.ahead and state.policy is not None and state.policy.order == FAIR
 
 
-def owner_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> None:
+def on_owner_changed(state: State, changed: ev.ObjectObserved | ev.ObjectGone) -> None:
     """Drop the records of the jobs whose owner has ended, is suspended, or is gone."""
     names = f"{changed.kind}/{changed.key}", f"{changed.kind.partition('.')[0]}/{changed.key}"
-    if pods_wanted(state.read_objects, names[0]) == 0:
+    if wanted_pod_count(state.read_objects, names[0]) == 0:
         for job in [job for job, record in state.gpu.jobs.items() if record.owner in names]:
-            if not pods_wanted(state.read_objects, state.gpu.jobs[job].owner):
+            if not wanted_pod_count(state.read_objects, state.gpu.jobs[job].owner):
                 record = state.gpu.jobs.pop(job)
-                if names[1].startswith("Job/") and record.failures > failed_pods(
+                if names[1].startswith("Job/") and record.failures > failed_pod_count(
                     state.read_objects, record.owner
                 ):
                     state.gpu.failures[record.owner] = record.failures
